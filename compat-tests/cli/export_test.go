@@ -174,7 +174,7 @@ func compareExports(t *testing.T, seed uint64) string {
 	} {
 		filtered, complete := newShell(t, login(server.URL, user)), newShell(t, login(unfiltered.URL, user))
 		for _, id := range ids {
-			line := "stadion export kubernetes " + id + " 2>errors; echo exit $?; cat errors"
+			line := "stadion export kubernetes --kubernetes_default_image busybox " + id + " 2>errors; echo exit $?; cat errors"
 			got, want := filtered.start(line), complete.start(line)
 			<-got.exited
 			<-want.exited

@@ -20,9 +20,9 @@ import (
 
 // NameKeys returns the keys for the names in exported manifests. The API must not depend on the package that builds those.
 type NameKeys interface {
-	// Provided returns the keys of an app or pod, and ProvidedByJob those of a job's task.
+	// Provided returns the keys of an app or pod, and ProvidedByJob those of a job.
 	Provided(core.RunSpec) []string
-	ProvidedByJob(core.RunSpec) []string
+	ProvidedByJob(*core.Job) []string
 	// Needed returns the keys of the definitions that can affect the manifest of a definition.
 	Needed(core.RunSpec) []string
 	// ServiceRivals returns the keys of the definitions that can affect the name of an app's Service.
@@ -55,10 +55,10 @@ func dependentKey(dependency core.PathID) string { return "depends " + string(de
 // Jobs returns a function that reports whether a job is exported with an ID or is related to it.
 func (f *Finder) Jobs(r access.Request, id core.PathID) func(*core.Job) bool {
 	needed := f.neededKeys(r, id)
-	providesNeededKey := func(task core.RunSpec) bool {
-		return slices.ContainsFunc(f.names.ProvidedByJob(task), func(key string) bool { return needed[key] })
-	}
-	return func(job *core.Job) bool { return IsJobWithin(job.Key, id) || providesNeededKey(FirstTask(job)) }
+	isNeeded := func(key string) bool { return needed[key] }
+
+	// An exported job needs its own name, so it is found too.
+	return func(job *core.Job) bool { return slices.ContainsFunc(f.names.ProvidedByJob(job), isNeeded) }
 }
 
 // IsJobWithin reports whether an ID selects a job. As in stadion move, a group includes the jobs that are named after it.
@@ -141,7 +141,12 @@ func (f *Finder) neededKeys(r access.Request, id core.PathID) map[string]bool {
 			add(routing.KeysOfApplicableRestrictions(version))
 		}
 	}
-	for e := range view.Jobs("") {
+
+	jobs := view.JobsBelow(id)
+	if id.IsWithin(core.JobsRoot) { // The ID may also be the path of a job or of a group of jobs.
+		jobs = view.Jobs("")
+	}
+	for e := range jobs {
 		if IsJobWithin(e.Key, id) && r.MayViewJobKey(e.Key) {
 			add(f.names.Needed(FirstTask(e.Job)))
 		}

@@ -25,10 +25,15 @@ const (
 	callerKey   = "caller "   // it mentions this DNS name together with a port
 )
 
-// ProvidedByJob returns the keys of a job's task.
-func (k Keys) ProvidedByJob(task core.RunSpec) []string {
-	keys := []string{workloadKey + translate.ReadableName(task.SpecID())}
-	for _, called := range findMentions(task) {
+// ProvidedByJob returns the keys of a job. It searches the stored tasks, which are much shorter than their form as an app.
+func (k Keys) ProvidedByJob(job *core.Job) []string {
+	return k.providedByAny(job.Key.Path(), []any{job.Task, job.Workflow})
+}
+
+// providedByAny returns the kinds of keys that jobs have too.
+func (k Keys) providedByAny(id core.PathID, definition any) []string {
+	keys := []string{workloadKey + translate.ReadableName(id)}
+	for _, called := range findMentions(definition) {
 		if called.port != 0 {
 			keys = append(keys, k.forNames(callerKey, called.name)...)
 		}
@@ -38,7 +43,7 @@ func (k Keys) ProvidedByJob(task core.RunSpec) []string {
 
 // Provided returns the keys of an app or pod.
 func (k Keys) Provided(spec core.RunSpec) []string {
-	return slices.Concat(k.ProvidedByJob(spec), k.ServiceRivals(spec), k.forNames(dnsKey, k.ownNames(spec)...))
+	return slices.Concat(k.providedByAny(spec.SpecID(), spec), k.ServiceRivals(spec), k.forNames(dnsKey, k.ownNames(spec)...))
 }
 
 // Needed returns the keys of the definitions that can affect the manifest of an app, a pod or a job's task.

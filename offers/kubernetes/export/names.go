@@ -40,8 +40,8 @@ type mention struct {
 }
 
 // searchableText returns a definition as lower-case text in which no escape sequence touches a name.
-func searchableText(spec core.RunSpec) string {
-	data, err := json.Marshal(spec)
+func searchableText(definition any) string {
+	data, err := json.Marshal(definition)
 	if err != nil {
 		return ""
 	}
@@ -53,8 +53,8 @@ var escapeSequence = regexp.MustCompile(`\\(u[0-9a-f]{4}|.)`)
 
 // findMentions returns the distinct names of Mesos-DNS and DC/OS in a definition. It also searches labels and images, because
 // a name that the export does not keep stops resolving for other tools and for the nodes too.
-func findMentions(spec core.RunSpec) (found []mention) {
-	text := discovery.Setting{Value: searchableText(spec)}
+func findMentions(definition any) (found []mention) {
+	text := discovery.Setting{Value: searchableText(definition)}
 	for _, m := range text.Mentions(discovery.DefaultDomain) {
 		port, err := strconv.ParseUint(m.LiteralPort(), 10, 16)
 		if err != nil {
