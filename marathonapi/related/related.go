@@ -98,7 +98,7 @@ func (f *Finder) Tree(r access.Request, id core.PathID) map[core.PathID]bool {
 		}
 	}
 
-	// The DNS rules name the Services of the called apps.
+	// The manifests name the Services of the exported apps and of the called ones.
 	var rivals []string
 	for _, spec := range specs {
 		for _, version := range exportedVersions(view, spec) {

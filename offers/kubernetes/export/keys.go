@@ -47,9 +47,10 @@ func (k Keys) Provided(spec core.RunSpec) []string {
 }
 
 // Needed returns the keys of the definitions that can affect the manifest of an app, a pod or a job's task.
+// The ServiceRivals of an app or pod can affect it too.
 func (k Keys) Needed(spec core.RunSpec) []string {
 	own := k.ownNames(spec)
-	keys := slices.Concat(k.ServiceRivals(spec), k.forNames(dnsKey, own...), k.forNames(callerKey, own...))
+	keys := slices.Concat(k.forNames(dnsKey, own...), k.forNames(callerKey, own...))
 	for _, called := range findMentions(spec) {
 		keys = append(keys, k.forNames(dnsKey, called.name)...)
 	}
