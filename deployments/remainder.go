@@ -58,23 +58,49 @@ func Remaining(d *core.Deployment, current Cluster, isTaken, isUnfinished func(c
 // Restrict returns a copy of a deployment that is restricted to the specs that continue. It may have no
 // steps. The specs keep their order, and the current step is the first one that has not finished.
 func Restrict(d *core.Deployment, continues func(core.PathID) bool) *core.Deployment {
-	rest := *d
-	rest.Steps = nil
-	rest.CurrentStep = 1
-	rest.Groups = nil
-	rest.Specs = slices.DeleteFunc(slices.Clone(d.Specs), func(c core.SpecChange) bool { return !continues(c.ID) })
+	return partition(d, 1, func(id core.PathID) (int, bool) { return 0, continues(id) })[0]
+}
 
-	for n, step := range d.Steps {
-		actions := slices.DeleteFunc(slices.Clone(step.Actions), func(a core.Action) bool { return !continues(a.Spec) })
-		if len(actions) == 0 {
-			continue
-		}
-		rest.Steps = append(rest.Steps, core.Step{Actions: actions})
-		if n+1 < d.CurrentStep {
-			rest.CurrentStep++
+// partition returns count copies of a deployment, each restricted as Restrict describes. The function partOf returns the index of a
+// spec's copy, or false to omit the spec. It takes a single pass, because the scheduler divides large plans into hundreds of parts.
+func partition(d *core.Deployment, count int, partOf func(core.PathID) (int, bool)) []*core.Deployment {
+	parts := make([]*core.Deployment, count)
+	for n := range parts {
+		part := *d
+		part.Specs = d.Specs[:0:0]
+		part.Steps = nil
+		part.CurrentStep = 1
+		part.Groups = nil
+		parts[n] = &part
+	}
+
+	for _, c := range d.Specs {
+		if n, isKept := partOf(c.ID); isKept {
+			parts[n].Specs = append(parts[n].Specs, c)
 		}
 	}
 
-	rest.CurrentStep = min(rest.CurrentStep, len(rest.Steps))
-	return &rest
+	for index, step := range d.Steps {
+		actions := make([][]core.Action, count) // by part
+		for _, a := range step.Actions {
+			if n, isKept := partOf(a.Spec); isKept {
+				actions[n] = append(actions[n], a)
+			}
+		}
+
+		for n, part := range parts {
+			if len(actions[n]) == 0 {
+				continue
+			}
+			part.Steps = append(part.Steps, core.Step{Actions: actions[n]})
+			if index+1 < d.CurrentStep {
+				part.CurrentStep++
+			}
+		}
+	}
+
+	for _, part := range parts {
+		part.CurrentStep = min(part.CurrentStep, len(part.Steps))
+	}
+	return parts
 }

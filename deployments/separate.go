@@ -39,10 +39,12 @@ func Separate(d *core.Deployment, target core.Tree) []*core.Deployment {
 		return []*core.Deployment{d}
 	}
 
-	parts := make([]*core.Deployment, min(len(partOfSet), MaxParts))
-	for n := range parts {
-		parts[n] = Restrict(d, func(id core.PathID) bool { return partOfSet[sets.changed.find(id)] == n+1 })
-		parts[n].Groups = changedAncestors(d.Groups, parts[n].Specs)
+	parts := partition(d, min(len(partOfSet), MaxParts), func(id core.PathID) (int, bool) {
+		number, isChanged := partOfSet[sets.changed.find(id)]
+		return number - 1, isChanged
+	})
+	for _, part := range parts {
+		part.Groups = changedAncestors(d.Groups, part.Specs)
 	}
 	return parts
 }
