@@ -14,6 +14,7 @@ import (
 type View struct {
 	specs            ordered.Map[core.PathID, core.RunSpec]
 	versions         ordered.Map[string, core.RunSpec]
+	bindings         ordered.Map[string, Binding]         // by versionKey
 	externalVolumes  ordered.Map[string, core.PathID]     // by externalVolumeKey
 	volumeCommands   ordered.Map[string, core.InstanceID] // by volumeCommandKey
 	groups           ordered.Map[core.PathID, *core.Group]
@@ -138,6 +139,7 @@ func (s *State) copyView() View {
 	return View{
 		specs:            ordered.Copy(&s.specs),
 		versions:         ordered.Copy(&s.versions),
+		bindings:         ordered.Copy(&s.bindings),
 		externalVolumes:  ordered.Copy(&s.externalVolumes),
 		volumeCommands:   ordered.Copy(&s.volumeCommands),
 		groups:           ordered.Copy(&s.groups),

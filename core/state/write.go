@@ -102,6 +102,7 @@ func (s *State) FinishLoad() (broken []core.PathID) {
 		s.accountInstances(spec.SpecID(), spec)
 	}
 	for spec := range valuesWithPrefix(&s.versions, "") {
+		s.indexBinding(spec)
 		s.indexExternalVolumes(spec)
 		s.garbage.Insert(spec.SpecID())
 	}
@@ -230,6 +231,7 @@ func (s *State) PutVersion(spec core.RunSpec) {
 	k := versionKey(spec.SpecID(), spec.SpecVersion())
 	ordered.Put(&s.versions, k, spec)
 	s.logChange(spec.SpecID())
+	s.indexBinding(spec)
 	s.indexExternalVolumes(spec)
 	s.garbage.Insert(spec.SpecID())
 	s.record(TableVersion, k, spec)
@@ -254,6 +256,7 @@ func (s *State) DropVersion(id core.PathID, v core.Timestamp) {
 	if dropped, wasStored := ordered.Delete(&s.versions, k); wasStored {
 		s.logChange(id)
 		s.dropEndedCanaryOf(dropped)
+		ordered.Delete(&s.bindings, k)
 		s.unindexExternalVolumes(dropped)
 	}
 	s.saveNumberAfter(id, k)

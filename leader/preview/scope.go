@@ -156,21 +156,22 @@ func specsOf(changes []core.SpecChange) (ids []core.PathID) {
 // findFollowers fills s.followers.
 func (s *scope) findFollowers() {
 	s.followers = map[core.PathID][]core.PathID{}
-	add := func(spec core.RunSpec) {
-		if target, isBound := core.TargetOf(spec); isBound {
-			s.followers[target] = append(s.followers[target], spec.SpecID())
+	earlier := map[core.PathID][]state.Binding{} // by app
+	for b := range s.view.Bindings() {
+		if spec, exists := s.view.Spec(b.App); exists && spec.SpecVersion() == b.Version {
+			s.followers[b.Target] = append(s.followers[b.Target], b.App)
+		} else {
+			earlier[b.App] = append(earlier[b.App], b)
 		}
-	}
-
-	for spec := range s.view.SpecsBelow(core.Root) {
-		add(spec)
 	}
 
 	// During a deployment, the old instances are still bound to the app that their own version names.
 	for d := range s.view.Deployments() {
 		for _, c := range d.Specs {
-			if earlier, isStored := s.view.SpecAt(c.ID, c.From); isStored {
-				add(earlier)
+			for _, b := range earlier[c.ID] {
+				if b.Version == c.From {
+					s.followers[b.Target] = append(s.followers[b.Target], b.App)
+				}
 			}
 		}
 	}
