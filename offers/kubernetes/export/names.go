@@ -55,12 +55,14 @@ var escapeSequence = regexp.MustCompile(`\\(u[0-9a-f]{4}|.)`)
 // a name that the export does not keep stops resolving for other tools and for the nodes too.
 func findMentions(definition any) (found []mention) {
 	text := discovery.Setting{Value: searchableText(definition)}
+	seen := map[mention]bool{}
 	for _, m := range text.Mentions(discovery.DefaultDomain) {
 		port, err := strconv.ParseUint(m.LiteralPort(), 10, 16)
 		if err != nil {
 			port = 0
 		}
-		if next := (mention{strings.TrimLeft(m.Name, "."), uint16(port)}); !slices.Contains(found, next) {
+		if next := (mention{strings.TrimLeft(m.Name, "."), uint16(port)}); !seen[next] {
+			seen[next] = true
 			found = append(found, next)
 		}
 	}
