@@ -2,7 +2,9 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"math/rand/v2"
+	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
@@ -10,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -159,13 +162,35 @@ func compareExports(t *testing.T, seed uint64) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	unfiltered := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+	var selections atomic.Int32
+	proxy := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
 		r.SetURL(target)
 		query := r.Out.URL.Query()
+		if query.Has("relatedTo") {
+			selections.Add(1)
+		}
 		query.Del("relatedTo")
 		r.Out.URL.RawQuery = query.Encode()
-	}})
+	}}
+	unfiltered := httptest.NewServer(proxy)
 	defer unfiltered.Close()
+
+	// A server of another version may not know every label that protects a route, so the command must not let it select.
+	info := strings.Replace(string(e.api.Must("GET", "/v2/info", nil).Body), `"buildref":"`, `"buildref":"other-`, 1)
+	routes := http.NewServeMux()
+	routes.Handle("/", proxy)
+	routes.HandleFunc("/v2/info", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = io.WriteString(w, info)
+	})
+	otherVersion := httptest.NewServer(routes)
+	defer otherVersion.Close()
+
+	export := newShell(t, login(otherVersion.URL, "ben")).start("stadion export kubernetes --kubernetes_default_image busybox /a")
+	<-export.exited
+	if n := selections.Load(); n > 0 || !strings.Contains(export.stdout.String(), "kind: Deployment") {
+		t.Fatalf("the export from another version has asked for %d selections, and printed %q", n, export.stdout.String())
+	}
 
 	var manifests strings.Builder
 	for user, ids := range map[string][]string{
@@ -183,6 +208,10 @@ func compareExports(t *testing.T, seed uint64) string {
 			}
 			manifests.WriteString(got.stdout.String())
 		}
+	}
+
+	if selections.Load() == 0 {
+		t.Error("no export has asked for the related definitions, so the comparison proves nothing")
 	}
 
 	selected := string(e.api.Must("GET", "/v2/groups?relatedTo=/unknown", nil).Body)
