@@ -11,7 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"stadion/core/periodic"
+	"stadion/core/ctxtime"
 )
 
 // reloadInterval is the interval at which files are checked for changes. To avoid loading a partially written file, a
@@ -106,7 +106,8 @@ func watchFiles(ctx context.Context, reloaders []reloader, log *zap.Logger, repo
 		return
 	}
 
-	for periodic.Sleep(ctx, reloadInterval) {
+	// The interval is a minimum, which periodic.Sleep would not keep.
+	for ctxtime.Sleep(ctx, reloadInterval) {
 		invalid := int64(0)
 		for _, w := range reloaders {
 			if !w.reloadIfChanged(log) {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/periodic"
+	"stadion/core/ctxtime"
 	"stadion/core/state"
 	"stadion/leader/machine"
 )
@@ -118,7 +118,8 @@ func (s *secondOpinion) run(ctx context.Context, snapshot func() *state.Snapshot
 	s.isAlone = err == nil && !hasStandbys
 	s.mu.Unlock()
 
-	for periodic.Sleep(ctx, opinionInterval) {
+	// The interval is a minimum, which periodic.Sleep would not keep.
+	for ctxtime.Sleep(ctx, opinionInterval) {
 		s.runRound(ctx, &snapshot().View)
 	}
 }
