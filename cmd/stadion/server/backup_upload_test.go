@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"sync/atomic"
@@ -19,6 +20,8 @@ func TestFailedCleanupDoesNotRepeatTheUpload(t *testing.T) {
 	bucket := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.Method == http.MethodPut:
+			// S3 responds only after it has read the object. An earlier response can make the client repeat the request.
+			_, _ = io.Copy(io.Discard, r.Body)
 			uploads.Add(1)
 			w.Header().Set("ETag", `"1"`)
 		case listings.Add(1) < 3:
