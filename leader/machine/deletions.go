@@ -17,6 +17,13 @@ func (m *Machine) replaceDeletedInstance(i *core.Instance, spec core.RunSpec) {
 	m.scheduleReplacement(i)
 }
 
+// hasSurvivedDeletion reports whether an instance that replaceDeletedInstance has replaced is alive again, as after a restore of
+// Kubernetes. The deletion has stored no kill reason, because another client requested it, but the next kill is Stadion's own.
+func hasSurvivedDeletion(i *core.Instance) bool {
+	wasReplaced := i.Goal == core.GoalDecommissioned && i.KillReason == ""
+	return wasReplaced && !i.Condition.IsTerminalOrUnreachable() && !i.IsBeingDeleted()
+}
+
 // scheduleReplacement queues an instance with a new ID, because an instance has only one launch at a time. The replacement
 // keeps the version, the role and the launch count. It is therefore equivalent to a relaunch, and is allowed even while a
 // deployment locks the spec.

@@ -50,6 +50,21 @@ func TestDeletedInstanceIsReplaced(t *testing.T) {
 	}
 }
 
+// R6: Stadion gives no reason for another client's deletion, but does for its own kill of a pod that a restore has revived.
+func TestRevivedInstanceIsKilledWithReason(t *testing.T) {
+	r := newRig(t)
+	id := r.deployRunning(`{"id":"/web"}`)[0]
+	r.status(id, "TASK_KILLING", deleting)
+	if reason := r.get(id).KillReason; reason != "" {
+		t.Errorf("reason during the deletion = %q, want none", reason)
+	}
+
+	sent := kills(r.status(id, "TASK_RUNNING", func(u *offers.StatusUpdate) { u.Timestamp += 1000 }))
+	if reason := r.get(id).KillReason; len(sent) != 1 || reason != "OverCapacity" {
+		t.Errorf("kills = %v with the reason %q, want one with OverCapacity", sent, reason)
+	}
+}
+
 // K-47: an upgrade finishes only after a deleted instance has terminated, even if it was replaced early.
 func TestUpgradeAwaitsDeletedInstance(t *testing.T) {
 	for _, c := range overlapCases {

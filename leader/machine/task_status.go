@@ -326,6 +326,9 @@ func (m *Machine) updateInstance(old, i *core.Instance, k int, u offers.StatusUp
 	if hasLaunchEnded(old, i) {
 		m.prepareNextLaunch(i)
 	}
+	if hasSurvivedDeletion(i) {
+		i.KillReason = "OverCapacity"
+	}
 	spec, _ := m.specFor(i)
 	availability := m.availabilityOf(old)
 	i.WasAvailable = availability != core.Unproven

@@ -383,13 +383,6 @@ func (j *checker) checkKill(c offers.Kill) string {
 		return ""
 	}
 
-	// A pod that a third party deleted has no kill reason. Its instance was replaced, so it must go if a restore revives it.
-	// The deletion names one of its tasks, and takes all of them.
-	wasDeleted := func(t core.Task) bool { return slices.Contains(j.w.deletedByOthers, t.ID) }
-	if i.Goal == core.GoalDecommissioned && slices.ContainsFunc(i.Tasks, wasDeleted) {
-		return ""
-	}
-
 	// The task may have reappeared after terminating, or another task of its pod may have failed.
 	explainsKill := func(t core.Task) bool {
 		return t.Condition.IsTerminal() && (t.ID == c.TaskID || t.Condition != core.Finished)

@@ -119,9 +119,7 @@ func (k *apiServer) deleteAny() {
 	if all := k.allTasks(); len(all) > 0 {
 		k.w.Seen["deletions by others"]++
 		k.write(func() {
-			id := all[k.w.rnd.IntN(len(all))].ID
-			k.w.deletedByOthers = append(k.w.deletedByOthers, id)
-			k.kill(offers.Kill{TaskID: id})
+			k.kill(offers.Kill{TaskID: all[k.w.rnd.IntN(len(all))].ID})
 		})
 	}
 }

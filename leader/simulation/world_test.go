@@ -77,8 +77,7 @@ type World struct {
 	lastWriteAt   core.Timestamp
 	secretVersion int64
 
-	deletedByOthers []core.TaskID // pods that a third party has deleted
-	changed         bool          // a task or a durable row changed since the last check
+	changed bool // a task or a durable row changed since the last check
 
 	disk       *store.Memory
 	durable    *storeModel
