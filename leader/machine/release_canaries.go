@@ -1,6 +1,8 @@
 package machine
 
 import (
+	"slices"
+
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
@@ -28,6 +30,24 @@ type PromoteAll struct {
 type CanarySelection struct {
 	Deployment string
 	App        core.PathID // limits the selection to one app or pod; empty for all candidates
+	// Allowed lists the candidates that the user has seen. Any other candidate in the selection is a conflict. Empty allows all.
+	Allowed []core.PathID
+}
+
+// check returns a Conflict error if one of the selected candidates is not allowed.
+func (s CanarySelection) check(candidates []core.RunSpec) error {
+	if len(s.Allowed) == 0 {
+		return nil
+	}
+
+	allowed := slices.Sorted(slices.Values(s.Allowed))
+	for _, spec := range candidates {
+		if _, isAllowed := slices.BinarySearch(allowed, spec.SpecID()); !isAllowed {
+			return core.Errorf(core.Conflict, "Nothing was promoted, because deployment %s would also release %s, "+
+				"which the request does not list. Check its canaries, and promote again.", s.Deployment, spec.SpecID())
+		}
+	}
+	return nil
 }
 
 func (SetCanaryWeight) command() {}
@@ -97,6 +117,9 @@ func (m *releaseManager) promoteAll(cmd PromoteAll) error {
 	for _, selection := range cmd.Selections {
 		found, err := m.candidatesOf(selection.Deployment, selection.App)
 		if err != nil {
+			return err
+		}
+		if err := selection.check(found); err != nil {
 			return err
 		}
 

@@ -16,25 +16,18 @@ func (c *Client) DeploymentStatus(ctx context.Context, id string, app core.PathI
 	return d, err
 }
 
-// Promote releases the canaries of one app or pod in a deployment, or all its canaries if app is empty. It returns without
-// waiting for the rollout. Without force, it fails with a Conflict error if the canaries fail most of their requests.
-func (c *Client) Promote(ctx context.Context, deployment string, app core.PathID, force bool) error {
-	query := url.Values{}
-	if app != "" {
-		query.Set("app", string(app))
-	}
+// Promote applies up to types.MaxPromotions promotions, either all or none. It returns without waiting for the rollout. Without
+// force, it fails with a Conflict error if the canaries fail most of their requests.
+func (c *Client) Promote(ctx context.Context, promotions []types.Promotion, force bool) error {
+	path := types.PromotePath
 	if force {
-		query.Set("force", "true")
+		path += "?force=true"
 	}
-
-	path := "/v2/deployments/" + url.PathEscape(deployment) + "/promote"
-	if len(query) > 0 {
-		path += "?" + query.Encode()
-	}
-	return c.Do(ctx, http.MethodPost, path, nil, nil)
+	return c.Do(ctx, http.MethodPost, path, types.PromotionRequest{Promotions: promotions}, nil)
 }
 
-// SetCanaryWeight sets the percentage of the traffic, from 0 to 100, that canaries receive. It selects them like Promote.
+// SetCanaryWeight sets the percentage of the traffic, from 0 to 100, that the canaries of one app or pod in a
+// deployment receive, or all its canaries if app is empty.
 func (c *Client) SetCanaryWeight(ctx context.Context, deployment string, app core.PathID, percent int) error {
 	body := map[string]int{"percent": percent}
 	return c.Do(ctx, http.MethodPost, "/v2/deployments/"+url.PathEscape(deployment)+"/weight"+appQuery(app), body, nil)

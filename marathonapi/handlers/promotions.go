@@ -24,26 +24,25 @@ func getCanaries(_ *Server, r *request, in *status.Reader) (*types.GroupCanaries
 
 // promoteAll handles POST /v2/releases/promote.
 func (s *Server) promoteAll(r *request) error {
-	promotions, err := r.readPromotions()
+	selections, err := r.readPromotions()
 	if err != nil {
 		return err
 	}
 
-	command := machine.PromoteAll{By: r.author(), Force: r.boolParam("force")}
 	isAuthorized := map[string]bool{}
-	for _, p := range promotions {
-		command.Selections = append(command.Selections, machine.CanarySelection(p))
-		if isAuthorized[p.Deployment] {
+	for _, selection := range selections {
+		if isAuthorized[selection.Deployment] {
 			continue
 		}
 
-		if err := r.caller().AuthorizeDeployment(p.Deployment, false); err != nil {
+		if err := r.caller().AuthorizeDeployment(selection.Deployment, false); err != nil {
 			return err
 		}
-		isAuthorized[p.Deployment] = true
+		isAuthorized[selection.Deployment] = true
 	}
 
-	r.auditPromotions(promotions)
+	r.auditPromotions(selections)
+	command := machine.PromoteAll{Selections: selections, By: r.author(), Force: r.boolParam("force")}
 	if _, err := submit[any](s, r, command); err != nil {
 		return err
 	}
@@ -51,22 +50,22 @@ func (s *Server) promoteAll(r *request) error {
 }
 
 // auditPromotions adds the candidates to the audit record, because the path of the request names no deployment.
-func (r *request) auditPromotions(promotions []types.Promotion) {
+func (r *request) auditPromotions(selections []machine.CanarySelection) {
 	record := auth.AuditRecordFrom(r.Request().Context())
-	for _, p := range promotions {
-		d, isListed := r.snap.ListedDeployment(p.Deployment)
+	for _, selection := range selections {
+		d, isListed := r.snap.ListedDeployment(selection.Deployment)
 		if !isListed {
 			continue
 		}
 
-		for _, spec := range observed.Candidates(&r.snap.View, d, p.App) {
+		for _, spec := range observed.Candidates(&r.snap.View, d, selection.App) {
 			record.Add(auth.Entry{ID: spec.SpecID(), Change: "promote"})
 		}
 	}
 }
 
 // readPromotions returns the promotions in the body of a request.
-func (r *request) readPromotions() ([]types.Promotion, error) {
+func (r *request) readPromotions() ([]machine.CanarySelection, error) {
 	body, err := r.readBody()
 	if err != nil {
 		return nil, err
@@ -84,5 +83,18 @@ func (r *request) readPromotions() ([]types.Promotion, error) {
 	if len(in.Promotions) == 0 || len(in.Promotions) > types.MaxPromotions {
 		return nil, core.NewValidationError("/promotions", fmt.Sprintf("must contain between 1 and %d promotions", types.MaxPromotions))
 	}
-	return in.Promotions, nil
+
+	selections := make([]machine.CanarySelection, len(in.Promotions))
+	for n, p := range in.Promotions {
+		selections[n] = machine.CanarySelection{Deployment: p.Deployment, Allowed: p.Candidates}
+		if p.App == nil {
+			continue
+		}
+
+		// An empty ID, as from a script's unset variable, becomes the root group, which has no canaries.
+		if selections[n].App, err = core.ParsePath(string(*p.App), core.Root); err != nil {
+			return nil, core.NewValidationError(fmt.Sprintf("/promotions(%d)/app", n), "must be the ID of one app or pod")
+		}
+	}
+	return selections, nil
 }

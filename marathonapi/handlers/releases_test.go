@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"stadion/marathonapi/auth"
 	"stadion/marathonapi/types"
 )
 
@@ -153,10 +155,13 @@ func TestPromotionOfSeveralDeployments(t *testing.T) {
 		t.Helper()
 		r.must(status, "POST", types.PromotePath, `{"promotions":[`+strings.Join(promotions, ",")+`]}`)
 	}
-	web, pay := `{"deployment":"`+mixed+`","app":"/shop/web"}`, `{"deployment":"`+own+`"}`
+	web, pay := `{"deployment":"`+mixed+`","app":"shop/web"}`, `{"deployment":"`+own+`","candidates":["/shop/pay"]}`
 	promote(422)
 	promote(422, slices.Repeat([]string{pay}, types.MaxPromotions+1)...)
 	promote(422, `{"deployment":"`+mixed+`","appId":"/shop/web"}`)
+	promote(422, `{"deployment":"`+mixed+`","app":"shop web"}`)
+	promote(409, `{"deployment":"`+mixed+`","app":""}`)
+	promote(409, `{"deployment":"`+mixed+`","candidates":["/shop/web"]}`)
 	promote(404, web, `{"deployment":"unknown"}`)
 	promote(409, web, `{"deployment":"`+own+`","app":"/blog"}`)
 	r.must(200, "GET", list, "").expectField(t, "deployments.#", "2")
@@ -164,6 +169,24 @@ func TestPromotionOfSeveralDeployments(t *testing.T) {
 	promote(204, append(slices.Repeat([]string{pay}, types.MaxPromotions-1), web)...)
 	r.must(200, "GET", list, "").expectField(t, "deployments", "[]")
 	r.must(200, "GET", "/v2/status/deployments/"+mixed, "").expectField(t, "candidates", `["/blog"]`)
+}
+
+func TestPromotionIsAudited(t *testing.T) {
+	r := uiRig(t)
+	const apps = `[{"id":"/pay","cmd":"%s","labels":{"STADION_CANARY":"1"}},{"id":"/web","cmd":"%[1]s","labels":{"STADION_CANARY":"1"}}]`
+	r.must(200, "PUT", "/v2/apps", fmt.Sprintf(apps, "old"))
+	id := gjson.Get(r.must(200, "PUT", "/v2/apps?force=true", fmt.Sprintf(apps, "new")).body, "deploymentId").Str
+
+	var record auth.AuditRecord
+	h := http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+		r.Handler().ServeHTTP(w, request.WithContext(auth.NewContext(request.Context(), testRules(t).ActorFor("admin"), &record)))
+	})
+	requestAs(h, "admin", "POST", types.PromotePath, `{"promotions":[{"deployment":"`+id+`","app":"web"}]}`)
+
+	entries, _ := record.Collect()
+	if len(entries) != 1 || entries[0].Change != "promote" || entries[0].ID != "/web" {
+		t.Errorf("audit entries = %+v, want only the promotion of /web", entries)
+	}
 }
 
 func TestPromotionNeedsPermissionForEachDeployment(t *testing.T) {

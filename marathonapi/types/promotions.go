@@ -36,6 +36,18 @@ type PromotionRequest struct {
 
 // Promotion selects the canaries in the current step of a deployment.
 type Promotion struct {
-	Deployment string      `json:"deployment"`    // the full ID
-	App        core.PathID `json:"app,omitempty"` // limits the promotion to one app or pod
+	Deployment string       `json:"deployment"`    // the full ID
+	App        *core.PathID `json:"app,omitempty"` // limits the promotion to one app or pod
+	// Candidates lists the apps and pods that the user has agreed to. If it is set, the promotion fails instead of releasing another one.
+	Candidates []core.PathID `json:"candidates,omitempty"`
+}
+
+// NewPromotion returns the promotion of one app or pod in a deployment, or of the deployment's listed candidates if app is empty.
+func NewPromotion(d *DeploymentStatus, app core.PathID) Promotion {
+	if app != "" {
+		return Promotion{Deployment: d.ID, App: &app}
+	}
+
+	// Another user may promote the current step first, and nobody has then seen the canaries of the next step.
+	return Promotion{Deployment: d.ID, Candidates: d.Candidates}
 }

@@ -37,7 +37,7 @@ func promoteCanaries(p *page, q *dialog, dryRun bool) error {
 		return err
 	}
 	if !dryRun {
-		return p.api.Promote(p.r.Context(), d.ID, app, false)
+		return p.api.Promote(p.r.Context(), []types.Promotion{types.NewPromotion(&d, app)}, false)
 	}
 
 	ids, steps := d.Promotion(app)

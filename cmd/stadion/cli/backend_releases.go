@@ -48,21 +48,16 @@ func (s backend) listCanaries(group core.PathID) (list types.GroupCanaries, err 
 
 // promote applies up to types.MaxPromotions promotions, either all or none.
 func (s backend) promote(promotions []promotion, force bool) error {
-	// The route for one deployment exists in older servers too.
-	if len(promotions) == 1 {
-		return s.api.Promote(s.ctx, promotions[0].deployment.ID, promotions[0].app, force)
-	}
-
-	var body types.PromotionRequest
+	var selected []types.Promotion
 	for _, p := range promotions {
-		body.Promotions = append(body.Promotions, types.Promotion{Deployment: p.deployment.ID, App: p.app})
+		selected = append(selected, types.NewPromotion(p.deployment, p.app))
 	}
 
-	path := types.PromotePath
-	if force {
-		path += "?force=true"
+	err := s.api.Promote(s.ctx, selected, force)
+	if isUnknownRoute(err) {
+		return missingRouteError(types.PromotePath)
 	}
-	return s.api.Do(s.ctx, http.MethodPost, path, body, nil)
+	return err
 }
 
 // isUnknownRoute reports whether the server lacks the route of a request, as opposed to an object that the request names.

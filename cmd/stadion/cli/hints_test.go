@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -39,10 +40,28 @@ func TestBlockedChangeRecommendsForceIfHealthCheckFails(t *testing.T) {
 }
 
 func TestDeploymentCommandsAcceptIDWithoutSlash(t *testing.T) {
-	serveByPath(t, map[string]string{"/v2/status/apps/web": webStatus, "/v2/deployments/d1/promote": `{}`,
+	serveByPath(t, map[string]string{"/v2/status/apps/web": webStatus, "/v2/releases/promote": `{}`,
 		"/v2/status/deployments/d1": `{"id": "d1", "title": "/web"}`})
 	expectOutput(t, "", "promote web --wait=false", 0, "deployment d1 of /web is promoted")
 	expectOutput(t, "", "promote d1 --wait=false", 0, "deployment d1 of /web is promoted")
+}
+
+// Another user may promote during the prompt, and the deployment then has the canaries of its next step.
+func TestPromotionNamesTheCandidatesThatItHasShown(t *testing.T) {
+	startFakeServer(t, `{}`, func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/v2/status/deployments/d1":
+			fmt.Fprint(w, `{"id": "d1", "title": "/", "candidates": ["/db", "/web"]}`)
+		case "/v2/releases/promote":
+			const want = `{"promotions":[{"deployment":"d1","candidates":["/db","/web"]}]}`
+			if body, _ := io.ReadAll(r.Body); strings.TrimSpace(string(body)) != want {
+				t.Errorf("request = %s, want %s", body, want)
+			}
+		default:
+			http.NotFound(w, r)
+		}
+	})
+	expectOutput(t, "", "promote d1 --wait=false", 0, "is promoted")
 }
 
 func TestMisplacedCommandIsSuggested(t *testing.T) {
