@@ -368,5 +368,8 @@ func (a *app) hasDegradationBegunWithVersion() bool {
 	reference := sumOf(later)
 
 	earlier := v.counts.minus(reference)
-	return t.evidenceBelow(earlier, min(t.share(reference), maxDegradationShare)) < servingEvidence
+	hasServedBefore := t.evidenceBelow(earlier, min(t.share(reference), maxDegradationShare)) >= servingEvidence
+
+	// The reference may be a few requests whose share is high by chance.
+	return !hasServedBefore || t.evidenceOfDifference(earlier, reference) < servingEvidence
 }

@@ -131,6 +131,12 @@ func (m measure) evidenceBelow(c Counts, share float64) float64 {
 	return m.logLikelihood(c, m.share(c)) - m.logLikelihood(c, share)
 }
 
+// evidenceOfDifference returns the evidence that two sets of requests show the symptom with different probabilities.
+func (m measure) evidenceOfDifference(a, b Counts) float64 {
+	both := a.plus(b)
+	return m.logLikelihood(a, m.share(a)) + m.logLikelihood(b, m.share(b)) - m.logLikelihood(both, m.share(both))
+}
+
 // logLikelihood returns the logarithm of the probability of the requests, if each shows the symptom with the given probability.
 func (m measure) logLikelihood(c Counts, probability float64) float64 {
 	affected := m.count(c)
