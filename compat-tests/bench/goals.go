@@ -83,6 +83,8 @@ var suites = []suite{
 	{local, (*bench).measureEstateLeader, []goal{
 		{name: "idle-cpu", target: 2.9, unit: "% of a core",
 			description: "CPU use while nothing changes in a company's estate"},
+		{name: "first-minute-cpu", target: 0.1,
+			description: "The leader's CPU time for the first minute at rest, relative to launching the estate"},
 		{name: "list-gzip-cpu", target: 1.1,
 			description: "CPU time of marathon-lb's list with gzip after one change, relative to only compressing it with compress/gzip"},
 		{name: "suspend-cpu", target: 1,

@@ -31,13 +31,16 @@ func (b *bench) measureEstateLeader() error {
 	var figures []string
 	for n, apps := range b.estates {
 		err := withRunningEstate(apps, func(e *estate, g *estateGateway, launch cpuTimes) error {
-			idlePercent, rest, err := b.measureRest(e)
-			figures = append(figures, rest)
+			rest, err := b.measureRest(e)
+			figures = append(figures, rest.description)
 			if err != nil || n < len(b.estates)-1 {
 				return err
 			}
 
-			b.record("idle-cpu", strings.Join(figures, "; "), idlePercent)
+			b.record("idle-cpu", strings.Join(figures, "; "), rest.percent)
+			details := fmt.Sprintf("%d apps; %.2f s versus %.2f s", apps, rest.firstMinute, launch.server)
+			b.record("first-minute-cpu", details, rest.firstMinute/launch.server)
+
 			if err := b.measureCompressedList(e); err != nil {
 				return err
 			}
@@ -86,30 +89,39 @@ func withRunningEstate(apps int, measure func(*estate, *estateGateway, cpuTimes)
 	return measure(e, g, launch)
 }
 
-// measureRest returns the percentage of a core that the leader uses while nothing changes. The description also has the leader's
-// memory, and the costs of an agent's gateway.
-func (b *bench) measureRest(e *estate) (percent float64, description string, _ error) {
+// restCost is the cost of a leader while nothing changes.
+type restCost struct {
+	firstMinute float64 // CPU seconds during estateWarmUp
+	percent     float64 // of a core, after estateWarmUp
+	description string  // also has the leader's memory, and the costs of an agent's gateway
+}
+
+// measureRest leaves an estate alone after its launch, and returns the cost.
+func (b *bench) measureRest(e *estate) (cost restCost, _ error) {
 	agent, err := e.startAgentGateway("app0-team0", "--marathon", e.url)
 	if err != nil {
-		return 0, "", err
+		return cost, err
 	}
 	defer agent.stop()
+
+	leaderBefore := e.server.cpu()
 	time.Sleep(estateWarmUp)
+	cost.firstMinute = (e.server.cpu() - leaderBefore).Seconds()
 
 	// Real usage varies, and the leader needs less memory for the chart of a constant figure.
 	if err := e.setUsage(0.0234, 23.4); err != nil {
-		return 0, "", err
+		return cost, err
 	}
 
 	rest := restFactor * time.Duration(b.seconds) * time.Second
 	leaderBefore, agentBefore := e.server.cpu(), agent.cpu()
 	time.Sleep(rest)
-	percent = 100 * (e.server.cpu() - leaderBefore).Seconds() / rest.Seconds()
+	cost.percent = 100 * (e.server.cpu() - leaderBefore).Seconds() / rest.Seconds()
 	agentPercent := 100 * (agent.cpu() - agentBefore).Seconds() / rest.Seconds()
 
-	description = fmt.Sprintf("%d apps: %.2f%% and %.0f MiB, and an agent's gateway %.2f%% and %.0f MiB", e.apps, percent,
+	cost.description = fmt.Sprintf("%d apps: %.2f%% and %.0f MiB, and an agent's gateway %.2f%% and %.0f MiB", e.apps, cost.percent,
 		e.server.rss()/1024, agentPercent, agent.rss()/1024)
-	return percent, description, nil
+	return cost, nil
 }
 
 // measureCompressedList reads the list that marathon-lb reads after each event. The baseline only compresses the same bytes.
