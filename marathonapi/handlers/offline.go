@@ -50,3 +50,8 @@ func (f fixedState) Leader() (string, bool)                             { return
 func (fixedState) Changed() <-chan struct{}                             { return nil }
 func (fixedState) Leading() bool                                        { return true }
 func (fixedState) Abdicate(context.Context, Abdication) error           { return errOffline }
+
+func (fixedState) AwaitChange(ctx context.Context, _ *state.Snapshot) bool {
+	<-ctx.Done()
+	return false
+}

@@ -22,7 +22,8 @@ type staticLoop struct {
 	commands []machine.Command
 }
 
-func (l *staticLoop) Snapshot() *state.Snapshot { return l.snap }
+func (l *staticLoop) Snapshot() *state.Snapshot                       { return l.snap }
+func (*staticLoop) AwaitChange(context.Context, *state.Snapshot) bool { return false }
 func (l *staticLoop) Submit(_ context.Context, c machine.Command) (any, error) {
 	if scoped, ok := c.(machine.Scoped); ok {
 		c = scoped.Command

@@ -26,7 +26,8 @@ type gatedLoop struct {
 	gate      chan struct{}
 }
 
-func (l *gatedLoop) Snapshot() *state.Snapshot { return l.snap }
+func (l *gatedLoop) Snapshot() *state.Snapshot                       { return l.snap }
+func (*gatedLoop) AwaitChange(context.Context, *state.Snapshot) bool { return false }
 
 func (l *gatedLoop) Submit(ctx context.Context, _ machine.Command) (any, error) {
 	l.submitted <- ctx.Err()

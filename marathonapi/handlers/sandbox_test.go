@@ -60,7 +60,8 @@ func (e *fakeEngine) Files(context.Context, inspect.Task, string) ([]core.File, 
 // readOnlyLoop serves a fixed state and rejects every change.
 type readOnlyLoop struct{ snap *state.Snapshot }
 
-func (l readOnlyLoop) Snapshot() *state.Snapshot { return l.snap }
+func (l readOnlyLoop) Snapshot() *state.Snapshot                       { return l.snap }
+func (readOnlyLoop) AwaitChange(context.Context, *state.Snapshot) bool { return false }
 func (readOnlyLoop) Submit(context.Context, machine.Command) (any, error) {
 	return nil, errors.New("a change")
 }

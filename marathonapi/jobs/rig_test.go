@@ -111,7 +111,8 @@ func (r *rig) Submit(_ context.Context, cmd machine.Command) (any, error) {
 	return reply.Result, reply.Err
 }
 
-func (r *rig) Snapshot() *state.Snapshot { return r.snap }
+func (r *rig) Snapshot() *state.Snapshot                       { return r.snap }
+func (*rig) AwaitChange(context.Context, *state.Snapshot) bool { return false }
 
 // wait advances the clock and fires each timer at its due time.
 func (r *rig) wait(d time.Duration) {

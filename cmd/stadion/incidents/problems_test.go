@@ -359,6 +359,7 @@ func newEstate(t *testing.T) *estate {
 func (*estate) now() core.Timestamp { return core.NewTimestamp(time.Now()) }
 
 func (e *estate) Snapshot() *state.Snapshot                          { return e.snapshot.Load() }
+func (*estate) AwaitChange(context.Context, *state.Snapshot) bool    { return false }
 func (*estate) Submit(context.Context, machine.Command) (any, error) { return nil, nil }
 func (*estate) Leader() (string, bool)                               { return "leader:8080", true }
 func (*estate) Leading() bool                                        { return true }

@@ -127,6 +127,16 @@ func (c *currentTerm) Snapshot() *state.Snapshot {
 	return emptySnapshot
 }
 
+// AwaitChange waits until the most recent term has another snapshot than seen. It returns false if ctx is done first.
+func (c *currentTerm) AwaitChange(ctx context.Context, seen *state.Snapshot) bool {
+	if t := c.latest.Load(); t != nil {
+		return t.loop.AwaitChange(ctx, seen)
+	}
+
+	<-ctx.Done()
+	return false
+}
+
 // Leader returns the host:port of the leader, and whether it is known.
 func (c *currentTerm) Leader() (string, bool) {
 	if c.Leading() {

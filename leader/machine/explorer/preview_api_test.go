@@ -33,6 +33,7 @@ type frozenAPI struct {
 }
 
 func (a *frozenAPI) Snapshot() *state.Snapshot                       { return a.snapshot }
+func (*frozenAPI) AwaitChange(context.Context, *state.Snapshot) bool { return false }
 func (a *frozenAPI) Agents(context.Context) ([]inspect.Agent, error) { return a.agents, nil }
 func (a *frozenAPI) Leader() (string, bool)                          { return "leader:8080", true }
 func (a *frozenAPI) Leading() bool                                   { return true }

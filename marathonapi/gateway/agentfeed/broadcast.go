@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	pollInterval = 25 * time.Millisecond
+	minPause = 25 * time.Millisecond
 	// After an update, the next one waits in proportion to the number of agents and to the time that it took to build. Changes
 	// are thus combined, and the feed takes a limited share of the leader's CPU time.
 	pausePerAgent = 100 * time.Microsecond
@@ -117,7 +117,7 @@ func (b *broadcast) run() {
 		startedAt := time.Now()
 		needsHeartbeat := startedAt.Sub(publishedAt) >= heartbeatInterval && b.hub.config.CheckLeadership() == nil
 
-		pause := pollInterval
+		pause := minPause
 		if (snap != previous || needsHeartbeat) && b.publish(snap, needsHeartbeat) {
 			publishedAt = startedAt
 			pause = max(pause, time.Duration(b.hub.count())*pausePerAgent)
@@ -127,6 +127,11 @@ func (b *broadcast) run() {
 		if !ctxtime.Sleep(b.ctx, min(max(pause, pauseFactor*time.Since(startedAt)), maxPause)) {
 			return
 		}
+
+		// Polling would cost an idle leader more CPU time than all its other timers together.
+		untilHeartbeat, cancel := context.WithDeadline(b.ctx, publishedAt.Add(heartbeatInterval))
+		b.hub.config.Loop.AwaitChange(untilHeartbeat, snap)
+		cancel()
 	}
 }
 

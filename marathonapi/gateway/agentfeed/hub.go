@@ -36,6 +36,8 @@ type Loop interface {
 	Submit(ctx context.Context, cmd machine.Command) (any, error)
 	// Snapshot may keep returning the final state of a term that has ended. If it returns nil, the feed closes.
 	Snapshot() *state.Snapshot
+	// AwaitChange waits until Snapshot returns another snapshot than seen. It returns false if ctx is done first.
+	AwaitChange(ctx context.Context, seen *state.Snapshot) bool
 }
 
 // Config holds the dependencies of a Hub. All are required.

@@ -30,20 +30,45 @@ type testLeader struct {
 	hub     *Hub
 	api     *client.Client
 	snap    atomic.Pointer[state.Snapshot]
+	reads   atomic.Int64  // calls of Snapshot
+	commits chan struct{} // holds a value after a commit
 	batches chan []machine.AgentReport
 	served  chan struct{} // receives a value when a request has ended
 }
 
-func (l *testLeader) Snapshot() *state.Snapshot { return l.snap.Load() }
-func (l *testLeader) commit(term int64)         { l.snap.Store(l.State.Snapshot(1, term, 1)) }
+func (l *testLeader) Snapshot() *state.Snapshot {
+	l.reads.Add(1)
+	return l.snap.Load()
+}
+
+func (l *testLeader) commit(term int64) {
+	l.snap.Store(l.State.Snapshot(1, term, 1))
+	select {
+	case l.commits <- struct{}{}:
+	default:
+	}
+}
+
+func (l *testLeader) AwaitChange(ctx context.Context, seen *state.Snapshot) bool {
+	for l.snap.Load() == seen {
+		select {
+		case <-l.commits:
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
+}
 
 func (l *testLeader) Submit(_ context.Context, cmd machine.Command) (any, error) {
 	l.batches <- cmd.(machine.ReportAgents).Reports
 	return nil, nil
 }
 
-func startLeader(t *testing.T) *testLeader {
-	l := &testLeader{State: state.New(), t: t, batches: make(chan []machine.AgentReport, 9), served: make(chan struct{}, 9)}
+// newLeader returns a leader with one app, which is not yet reachable over the network.
+func newLeader(t *testing.T) *testLeader {
+	l := &testLeader{State: state.New(), t: t, commits: make(chan struct{}, 1),
+		batches: make(chan []machine.AgentReport, 9), served: make(chan struct{}, 9)}
 	l.PutSpec(&core.App{ID: "/db", Version: 1000, Instances: 2,
 		Labels:          map[string]string{"HAPROXY_0_VHOST": "private"},
 		Env:             map[string]core.EnvValue{"PASSWORD": {Value: "private"}},
@@ -55,6 +80,11 @@ func startLeader(t *testing.T) *testLeader {
 		Cluster:   func(*state.Snapshot) Cluster { return Cluster{} },
 		Releasing: func(*state.Snapshot) []core.PathID { return nil }})
 	l.hub.maxAgents = 2
+	return l
+}
+
+func startLeader(t *testing.T) *testLeader {
+	l := newLeader(t)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		id := r.FormValue("id")
 		if err := l.hub.Serve(w, r, Subscription{ID: id}, id == "user"); err != nil {
@@ -319,6 +349,27 @@ func TestAgentFollowsUntilItsReportIsOverdue(t *testing.T) {
 			if current, outdated := hub.IsFollowing("current"), hub.IsFollowing("outdated"); current != want || outdated {
 				t.Errorf("IsFollowing() = %t with current routes and %t without, want %t and false", current, outdated, want)
 			}
+		}
+	})
+}
+
+func TestFeedSleepsUntilChangeOrHeartbeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLeader(t)
+		b := startBroadcast(l.hub, 1)
+		defer b.stop()
+
+		const heartbeats = 10
+		time.Sleep(heartbeats*heartbeatInterval + heartbeatInterval/2)
+		if reads, updates := l.reads.Load(), b.latest.Load().number; reads != 1+heartbeats || updates != 1+heartbeats {
+			t.Errorf("the idle feed has read %d snapshots for %d updates, want %d of each", reads, updates, 1+heartbeats)
+		}
+
+		l.putTask(2)
+		l.commit(1)
+		synctest.Wait()
+		if e := b.latest.Load(); e.changed != 2+heartbeats {
+			t.Errorf("the last change is in update %d, want it at once in update %d", e.changed, 2+heartbeats)
 		}
 	})
 }

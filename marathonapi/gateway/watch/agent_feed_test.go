@@ -24,6 +24,9 @@ type feedLeader struct {
 
 func (l *feedLeader) Snapshot() *state.Snapshot { return l.snap.Load() }
 
+// AwaitChange returns at once, so the feed checks the snapshot after each pause.
+func (*feedLeader) AwaitChange(context.Context, *state.Snapshot) bool { return true }
+
 func (l *feedLeader) Submit(_ context.Context, cmd machine.Command) (any, error) {
 	for _, report := range cmd.(machine.ReportAgents).Reports {
 		if report.Applied != nil {
