@@ -362,14 +362,20 @@ func (a *app) hasDegradationBegunWithVersion() bool {
 	// If the version were the cause, its earlier requests would have had the degradation too. The first period of the degradation can have
 	// such requests as well, so the share of the later periods is the reference.
 	later := a.from(t.since)
+	degraded := sumOf(later)
 	if len(later) > 1 {
 		later = later[1:]
 	}
 	reference := sumOf(later)
 
 	earlier := v.counts.minus(reference)
-	hasServedBefore := t.evidenceBelow(earlier, min(t.share(reference), maxDegradationShare)) >= servingEvidence
+	if t.evidenceBelow(earlier, min(t.share(reference), maxDegradationShare)) < servingEvidence {
+		return true
+	}
 
-	// The reference may be a few requests whose share is high by chance.
-	return !hasServedBefore || t.evidenceOfDifference(earlier, reference) < servingEvidence
+	// The reference may be a few requests whose share is high by chance. The share must really have changed, either before the first
+	// period or after it.
+	changeBefore := t.evidenceOfDifference(v.counts.minus(degraded), degraded)
+	changeAfter := t.evidenceOfDifference(earlier, reference)
+	return max(changeBefore, changeAfter) < servingEvidence
 }

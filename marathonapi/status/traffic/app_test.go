@@ -259,3 +259,28 @@ func TestRollbackEndsTheDegradationOfItsRelease(t *testing.T) {
 		t.Errorf("degradation = %+v after a scaling that has followed the rollback", d)
 	}
 }
+
+// The degradation is found as soon as its second period has a few requests, so their share says little.
+func TestFewLatestRequestsDoNotDecideTheCause(t *testing.T) {
+	requests := func(failed, sent uint64) Counts {
+		return Counts{Requests: core.Requests{Sent: sent, Responses: core.Responses{Failed: failed, Succeeded: sent - failed}}}
+	}
+
+	for name, c := range map[string]struct {
+		before, first, second Counts
+		hasBegunWithVersion   bool
+	}{
+		"errors from the start":   {requests(0, 3), requests(6, 28), requests(2, 4), true},
+		"outage after good ones":  {requests(0, 200), requests(10, 10), requests(1, 1), false},
+		"outage late in a period": {requests(0, 0), requests(1, 30), requests(10, 10), false},
+	} {
+		since := startOfPeriod(1_000_000)
+		a := &app{version: version{isNew: true, firstAt: since - 1, counts: c.before.plus(c.first).plus(c.second)}}
+		a.periods = []period{{startedAt: since, Counts: c.first}, {startedAt: since.Add(periodLength), Counts: c.second}}
+		a.degradation = &degradation{measure: failures, since: since}
+
+		if got := a.hasDegradationBegunWithVersion(); got != c.hasBegunWithVersion {
+			t.Errorf("%s: hasDegradationBegunWithVersion() = %t, want %t", name, got, c.hasBegunWithVersion)
+		}
+	}
+}

@@ -133,8 +133,8 @@ func (m measure) evidenceBelow(c Counts, share float64) float64 {
 
 // evidenceOfDifference returns the evidence that two sets of requests show the symptom with different probabilities.
 func (m measure) evidenceOfDifference(a, b Counts) float64 {
-	both := a.plus(b)
-	return m.logLikelihood(a, m.share(a)) + m.logLikelihood(b, m.share(b)) - m.logLikelihood(both, m.share(both))
+	common := float64(m.count(a)+m.count(b)) / float64(max(a.Sent+b.Sent, 1))
+	return m.logLikelihood(a, m.share(a)) - m.logLikelihood(a, common) + m.logLikelihood(b, m.share(b)) - m.logLikelihood(b, common)
 }
 
 // logLikelihood returns the logarithm of the probability of the requests, if each shows the symptom with the given probability.
