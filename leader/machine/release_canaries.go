@@ -30,21 +30,22 @@ type PromoteAll struct {
 type CanarySelection struct {
 	Deployment string
 	App        core.PathID // limits the selection to one app or pod; empty for all candidates
-	// Allowed lists the candidates that the user has seen. Any other candidate in the selection is a conflict. Empty allows all.
+	// Allowed lists the candidates that the user has seen. Any other candidate in the selection is a conflict. Nil allows all.
 	Allowed []core.PathID
 }
 
 // check returns a Conflict error if one of the selected candidates is not allowed.
 func (s CanarySelection) check(candidates []core.RunSpec) error {
-	if len(s.Allowed) == 0 {
+	if s.Allowed == nil {
 		return nil
 	}
 
 	allowed := slices.Sorted(slices.Values(s.Allowed))
 	for _, spec := range candidates {
 		if _, isAllowed := slices.BinarySearch(allowed, spec.SpecID()); !isAllowed {
-			return core.Errorf(core.Conflict, "Nothing was promoted, because deployment %s would also release %s, "+
-				"which the request does not list. Check its canaries, and promote again.", s.Deployment, spec.SpecID())
+			// The message does not name the candidate, because the user may lack the permission to view it.
+			return core.Errorf(core.Conflict, "Nothing was promoted, because deployment %s has canaries that the request does not list. "+
+				"Check the deployment again, or promote its apps one by one.", s.Deployment)
 		}
 	}
 	return nil

@@ -29,6 +29,8 @@ func (s *Server) promoteAll(r *request) error {
 		return err
 	}
 
+	r.auditPromotions(selections) // The record of a denied request needs its targets too.
+
 	isAuthorized := map[string]bool{}
 	for _, selection := range selections {
 		if isAuthorized[selection.Deployment] {
@@ -41,7 +43,6 @@ func (s *Server) promoteAll(r *request) error {
 		isAuthorized[selection.Deployment] = true
 	}
 
-	r.auditPromotions(selections)
 	command := machine.PromoteAll{Selections: selections, By: r.author(), Force: r.boolParam("force")}
 	if _, err := submit[any](s, r, command); err != nil {
 		return err

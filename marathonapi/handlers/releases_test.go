@@ -162,6 +162,7 @@ func TestPromotionOfSeveralDeployments(t *testing.T) {
 	promote(422, `{"deployment":"`+mixed+`","app":"shop web"}`)
 	promote(409, `{"deployment":"`+mixed+`","app":""}`)
 	promote(409, `{"deployment":"`+mixed+`","candidates":["/shop/web"]}`)
+	promote(409, `{"deployment":"`+mixed+`","candidates":[]}`)
 	promote(404, web, `{"deployment":"unknown"}`)
 	promote(409, web, `{"deployment":"`+own+`","app":"/blog"}`)
 	r.must(200, "GET", list, "").expectField(t, "deployments.#", "2")

@@ -38,8 +38,9 @@ type PromotionRequest struct {
 type Promotion struct {
 	Deployment string       `json:"deployment"`    // the full ID
 	App        *core.PathID `json:"app,omitempty"` // limits the promotion to one app or pod
-	// Candidates lists the apps and pods that the user has agreed to. If it is set, the promotion fails instead of releasing another one.
-	Candidates []core.PathID `json:"candidates,omitempty"`
+	// Candidates lists the apps and pods that the user has confirmed. Unless it is nil, the promotion fails instead of releasing any
+	// other app or pod.
+	Candidates []core.PathID `json:"candidates,omitzero"`
 }
 
 // NewPromotion returns the promotion of one app or pod in a deployment, or of the deployment's listed candidates if app is empty.
@@ -48,6 +49,6 @@ func NewPromotion(d *DeploymentStatus, app core.PathID) Promotion {
 		return Promotion{Deployment: d.ID, App: &app}
 	}
 
-	// Another user may promote the current step first, and nobody has then seen the canaries of the next step.
-	return Promotion{Deployment: d.ID, Candidates: d.Candidates}
+	// Another user may promote the current step first, and this user has not seen the canaries of the next step.
+	return Promotion{Deployment: d.ID, Candidates: append([]core.PathID{}, d.Candidates...)}
 }
