@@ -96,7 +96,7 @@ type restCost struct {
 	description string  // also has the leader's memory, and the costs of an agent's gateway
 }
 
-// measureRest leaves an estate alone after its launch, and returns the cost.
+// measureRest measures the leader's CPU use while a launched estate is idle.
 func (b *bench) measureRest(e *estate) (cost restCost, _ error) {
 	agent, err := e.startAgentGateway("app0-team0", "--marathon", e.url)
 	if err != nil {
