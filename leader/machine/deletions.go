@@ -18,7 +18,7 @@ func (m *Machine) replaceDeletedInstance(i *core.Instance, spec core.RunSpec) {
 }
 
 // hasSurvivedDeletion reports whether an instance that replaceDeletedInstance has replaced is alive again, as after a restore of
-// Kubernetes. The deletion has stored no kill reason, because another client requested it, but the next kill is Stadion's own.
+// Kubernetes. The deletion stored no kill reason, because another client requested it, but the next kill is Stadion's own.
 func hasSurvivedDeletion(i *core.Instance) bool {
 	wasReplaced := i.Goal == core.GoalDecommissioned && i.KillReason == ""
 	return wasReplaced && !i.Condition.IsTerminalOrUnreachable() && !i.IsBeingDeleted()

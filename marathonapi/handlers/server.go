@@ -53,7 +53,7 @@ type Loop interface {
 	Submit(ctx context.Context, cmd machine.Command) (any, error)
 	// Snapshot returns the state as of the last durable batch.
 	Snapshot() *state.Snapshot
-	// AwaitChange waits until Snapshot returns another snapshot than seen. It returns false if ctx is done first.
+	// AwaitChange waits until the current term has a snapshot other than seen. It returns false if ctx is done first.
 	AwaitChange(ctx context.Context, seen *state.Snapshot) bool
 }
 

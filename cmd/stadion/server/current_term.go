@@ -127,14 +127,14 @@ func (c *currentTerm) Snapshot() *state.Snapshot {
 	return emptySnapshot
 }
 
-// AwaitChange waits until the most recent term has another snapshot than seen. It returns false if ctx is done first.
+// AwaitChange waits until the most recent term has a snapshot other than seen. It returns false if ctx is done first.
 func (c *currentTerm) AwaitChange(ctx context.Context, seen *state.Snapshot) bool {
-	if t := c.latest.Load(); t != nil {
-		return t.loop.AwaitChange(ctx, seen)
+	t := c.latest.Load()
+	if t == nil {
+		<-ctx.Done()
+		return false
 	}
-
-	<-ctx.Done()
-	return false
+	return t.loop.AwaitChange(ctx, seen)
 }
 
 // Leader returns the host:port of the leader, and whether it is known.

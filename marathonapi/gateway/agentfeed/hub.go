@@ -36,7 +36,7 @@ type Loop interface {
 	Submit(ctx context.Context, cmd machine.Command) (any, error)
 	// Snapshot may keep returning the final state of a term that has ended. If it returns nil, the feed closes.
 	Snapshot() *state.Snapshot
-	// AwaitChange waits until Snapshot returns another snapshot than seen. It returns false if ctx is done first.
+	// AwaitChange waits until the current term has a snapshot other than seen. It returns false if ctx is done first.
 	AwaitChange(ctx context.Context, seen *state.Snapshot) bool
 }
 
@@ -144,6 +144,10 @@ func (h *Hub) add(s *session) error {
 		return core.Errorf(core.Unavailable, "The limit of %d connected agents has been reached.", h.maxAgents)
 	}
 
+	// A broadcast sleeps until its next heartbeat, so it may not have noticed that its term has ended.
+	if h.broadcast != nil && h.broadcast.term != snap.Term {
+		h.broadcast.stop()
+	}
 	if h.broadcast == nil || h.broadcast.ctx.Err() != nil {
 		h.broadcast = startBroadcast(h, snap.Term)
 	}
