@@ -164,10 +164,23 @@ type TaskIDParts struct {
 	Incarnation int    // 0 if the ID has none
 }
 
-// Instance extracts the instance ID from the task ID without allocating. It does not support legacy IDs, so use
-// ParseTaskID if the task ID may have any form.
-func (t TaskID) Instance() (id InstanceID, ok bool) {
-	s := string(t)
+// Instance returns the ID of the task's instance, or false if the task ID is malformed. Like ParseTaskID it accepts every form, but it
+// does not allocate for the current one.
+func (t TaskID) Instance() (InstanceID, bool) {
+	if parts, isLegacy := parseLegacyTaskID(string(t)); isLegacy {
+		return parts.Instance, true
+	}
+	if id, isCurrent := cutCurrentInstanceID(string(t)); isCurrent {
+		return id, true
+	}
+	if parts, ok := parseTaskIDByPattern(string(t)); ok {
+		return parts.Instance, true
+	}
+	return "", false
+}
+
+// cutCurrentInstanceID returns the start of a task ID that contains an instance ID with the marker "instance-".
+func cutCurrentInstanceID(s string) (InstanceID, bool) {
 	// Parse from the end, because the names of specs and containers may also contain "instance-".
 	if unnumbered, ok := strings.CutSuffix(strings.TrimRight(s, "0123456789"), "."); ok {
 		s = unnumbered
@@ -182,7 +195,7 @@ func (t TaskID) Instance() (id InstanceID, ok bool) {
 
 // parseCurrentTaskID parses the form of Marathon 1.8 and newer without a regular expression.
 func parseCurrentTaskID(s string) (TaskIDParts, bool) {
-	id, _ := TaskID(s).Instance()
+	id, _ := cutCurrentInstanceID(s)
 	path, uuid := id.split()
 	if path == "" || strings.Contains(uuid, "_") { // in older forms, an underscore precedes the container name
 		return TaskIDParts{}, false

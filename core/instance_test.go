@@ -78,18 +78,26 @@ func TestGoalsAndConditions(t *testing.T) {
 	}
 }
 
-// TestInstanceOfTask checks that the fast lookup of a task's instance either agrees with the parser or reports no
-// result.
+// TestInstanceOfTask checks that the fast lookup of a task's instance agrees with the parser for every form.
 func TestInstanceOfTask(t *testing.T) {
+	const uuid = "0a30dfd7-6b3c-40d9-8009-ccc5424f61f3"
 	for id, want := range map[TaskID]InstanceID{
-		"a_b.instance-1-2._app.3": "a_b.instance-1-2", "a.b.instance-1.c.4": "a.b.instance-1",
+		"a_b.instance-1-2._app.3":     "a_b.instance-1-2",
+		"a.b.instance-1.c.4":          "a.b.instance-1",
 		"a.instance-b.instance-1.c.4": "a.instance-b.instance-1",
-		"a.instance-1":                "", "a.marathon-1._app": "", ".instance-1.c.1": "", "": "", "a.1": ""} {
+		"a.marathon-1.c":              "a.marathon-1",
+		"a." + uuid:                   "a.marathon-" + uuid,
+		"a." + uuid + ".2":            "a.marathon-" + uuid,
+		"a.instance-b." + uuid:        "a.instance-b.marathon-" + uuid,
+		"a.1":                         "a.marathon-1",
+		"a":                           "",
+		"":                            "",
+	} {
 		got, ok := id.Instance()
 		if got != want || ok != (want != "") {
 			t.Errorf("%s: %q %v, want %q", id, got, ok, want)
 		}
-		if name, err := ParseTaskID(id); ok && (err != nil || name.Instance != got) {
+		if name, err := ParseTaskID(id); ok != (err == nil) || name.Instance != got {
 			t.Errorf("ParseTaskID(%s) = %+v, %v; want the same instance", id, name, err)
 		}
 	}

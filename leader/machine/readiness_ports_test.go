@@ -99,7 +99,14 @@ func TestPortThatWasClosedNeedsNoReference(t *testing.T) {
 }
 
 func TestInstanceWithClosedPortsStaysOutOfTheTraffic(t *testing.T) {
-	r := newRig(t)
+	for _, version := range core.CompatVersions() {
+		t.Run(version.String(), func(t *testing.T) {
+			testClosedPorts(t, newRig(t, func(c *Config) { c.InitialCompatVersion = version }))
+		})
+	}
+}
+
+func testClosedPorts(t *testing.T, r *rig) {
 	r.deployRunning(`{"id":"/web","cmd":"old",` + routed + `}`)
 	r.wait(time.Minute)
 	r.change(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/web","cmd":"new",`+routed+`}`)}, RollbackPolicy: new(protectingPolicy)})

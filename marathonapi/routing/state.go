@@ -265,11 +265,8 @@ func summarizeHealth(results []types.HealthResult) (health Health, wasHealthy bo
 
 // InstanceOf returns the ID of a task's instance, or "" if the task ID is malformed.
 func InstanceOf(task core.TaskID) core.InstanceID {
-	if id, ok := task.Instance(); ok {
-		return id
-	}
-	name, _ := core.ParseTaskID(task)
-	return name.Instance
+	id, _ := task.Instance()
+	return id
 }
 
 // ParseIPAddresses returns the valid addresses in a list.
