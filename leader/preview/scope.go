@@ -107,12 +107,7 @@ func (s *scope) findMovableOn(agentID string) (ids []core.PathID) {
 
 // findStartable returns the specs with waiting instances, except those that no amount of free room can start.
 func (s *scope) findStartable() (ids []core.PathID) {
-	largest := map[core.Engine]core.Resources{}
-	for n := range s.request.Agents {
-		a := &s.request.Agents[n]
-		largest[a.Engine] = largest[a.Engine].Max(a.Total)
-	}
-
+	largest := s.findLargestResources()
 	for id, counts := range s.view.AllCounts() {
 		if counts.Waiting > 0 && s.mayFit(id, largest) {
 			ids = append(ids, id)
@@ -121,7 +116,17 @@ func (s *scope) findStartable() (ids []core.PathID) {
 	return ids
 }
 
-// mayFit reports whether an instance of a spec may ever start, given the largest resources among the agents of each engine.
+// findLargestResources returns the largest amount of each resource that any agent has, by engine.
+func (s *scope) findLargestResources() map[core.Engine]core.Resources {
+	largest := map[core.Engine]core.Resources{}
+	for n := range s.request.Agents {
+		a := &s.request.Agents[n]
+		largest[a.Engine] = largest[a.Engine].Max(a.Total)
+	}
+	return largest
+}
+
+// mayFit reports whether an instance of a spec may ever start, given the result of findLargestResources.
 func (s *scope) mayFit(id core.PathID, largest map[core.Engine]core.Resources) bool {
 	// A rollback may restore a smaller version.
 	if _, isLocked := s.view.DeploymentOf(id); isLocked || s.view.Release(id) != nil {
@@ -274,14 +279,22 @@ func (s *scope) includeCompetitors() {
 		return
 	}
 
-	added := 0
+	added, largest := 0, s.findLargestResources()
 	for id, counts := range s.view.AllCounts() {
 		if counts.Waiting == 0 || counts.Instances > maxCompetitorInstances || s.isIncluded[id] || id.IsRun() {
 			continue
 		}
 
 		d, isLocked := s.view.DeploymentOf(id)
-		if stats := s.view.Stats(id); stats == nil || stats.Unused == 0 || isLocked && len(d.Specs) > maxCompetitors {
+		isInLargeDeployment := isLocked && len(d.Specs) > maxCompetitors
+		stats := s.view.Stats(id)
+		hasDeclinedOffers := stats != nil && stats.Unused > 0
+		if isInLargeDeployment || !hasDeclinedOffers {
+			continue
+		}
+
+		// A spec that is larger than every agent competes for nothing, but the simulation would offer it all agents.
+		if !s.mayFit(id, largest) {
 			continue
 		}
 

@@ -73,6 +73,32 @@ func TestLaunchDelayExpiresInTheCopy(t *testing.T) {
 	}
 }
 
+// The forms of task IDs differ between the compatibility versions.
+func TestCopyLaunchesAndKillsInEveryCompatVersion(t *testing.T) {
+	const now = core.Timestamp(1_700_000_000_000)
+	for _, version := range core.CompatVersions() {
+		st := state.New()
+		st.SetCompatVersion(version)
+		r := &Request{Config: machine.DefaultConfig(), Snapshot: st.Snapshot(1, 1, now), Now: now, Agents: []inspect.Agent{{
+			AgentInfo: &core.AgentInfo{ID: "a", Host: "a"}, Total: core.Resources{CPUs: 1, Mem: 32},
+			Free: []offers.Resource{{Name: "cpus", Value: 1}, {Name: "mem", Value: 32}}}}}
+		effort := 0
+		w := newWorld(r, []core.PathID{"/a"}, &effort)
+
+		for _, instances := range []int{1, 0} {
+			app := &core.App{ID: "/a", Cmd: new("run"), Role: "*", CPUs: 1, Mem: 32, Instances: instances}
+			if err := w.submit(machine.UpdateTree{Change: core.Change{Put: []core.RunSpec{app}, Force: true}}); err != nil {
+				t.Fatal(err)
+			}
+			w.runUntilRest()
+
+			if counts := w.view().Counts(app.ID); counts.Running != instances || w.view().DeploymentCount() != 0 {
+				t.Errorf("%s: counts = %+v, want %d running instances and no deployment", version, counts, instances)
+			}
+		}
+	}
+}
+
 // The end of a drain cannot start an instance that is larger than every agent, so such apps must not use up the simulation's limits.
 func TestEndOfDrainOmitsAppsThatFitNowhere(t *testing.T) {
 	const now = core.Timestamp(1_700_000_000_000)
@@ -107,5 +133,22 @@ func TestEndOfDrainOmitsAppsThatFitNowhere(t *testing.T) {
 	s := scopeWithAgentsOf(core.Mesos)
 	if want := []core.PathID{"/deployed", "/elsewhere", "/released", "/reserved", "/small"}; !slices.Equal(s.named, want) {
 		t.Errorf("the end of the drain acts on %v, want %v", s.named, want)
+	}
+}
+
+func TestAppThatFitsNowhereIsNoCompetitor(t *testing.T) {
+	const now = core.Timestamp(1_700_000_000_000)
+	st := state.New()
+	for id, cpus := range map[core.PathID]core.Num{"/huge": 9, "/small": 1, "/web": 1} {
+		st.PutSpec(&core.App{ID: id, Version: now, Cmd: new("run"), Role: "*", CPUs: cpus, Mem: 32, Instances: 1})
+		st.PutInstance(&core.Instance{ID: core.NewInstanceID(id, "1"), Spec: id, Version: now, Role: "*", Condition: core.Scheduled})
+		st.SetStats(id, &state.QueueStats{OfferTally: state.OfferTally{Unused: 1}})
+	}
+
+	kill := machine.KillInstances{IDs: []core.InstanceID{core.NewInstanceID("/web", "1")}}
+	agent := inspect.Agent{AgentInfo: &core.AgentInfo{ID: "a"}, Total: core.Resources{CPUs: 8, Mem: 1024}}
+	s := newScope(&Request{Snapshot: st.Snapshot(1, 1, now), Command: kill, Agents: []inspect.Agent{agent}})
+	if want := []core.PathID{"/small", "/web"}; !slices.Equal(s.ids, want) {
+		t.Errorf("the preview simulates %v, want %v", s.ids, want)
 	}
 }
