@@ -148,7 +148,7 @@ func testGuideTakeOver(c *cluster) {
 	firstAddress := strings.TrimPrefix(first.Ready(), "http://")
 	second := g.start(g.next("stadion server"), c.ports.Next(c))
 	c.awaitLeader(standby.API, firstAddress)
-	if out := g.run("curl"); out != `{"leader":"`+leader.address+`"}[]` {
+	if out := g.run("curl"); out != firstAddress+"\n[]" {
 		c.Errorf("Marathon's address returns %s", out)
 	}
 	c.expectNoRestart(leader.API, before, furnishedTasks)
