@@ -45,7 +45,9 @@ type serviceController struct {
 	slices   *sliceController
 	isStale  atomic.Bool // a definition or a Service has changed since the last reconciliation
 
-	failures map[string]string // the last write error by Service name; only the run goroutine uses it
+	// Only the run goroutine uses these fields.
+	failures map[string]string // the last write error by Service name
+	settled  map[core.PathID]*settledApp
 }
 
 // newServiceController starts the informer for Services. The caller must call the controller's run method once the
@@ -115,22 +117,22 @@ func (c *serviceController) listServices() map[string]*corev1.Service {
 
 // reconcile publishes the current Services, and then creates, updates and deletes Services to match the definitions.
 func (c *serviceController) reconcile(ctx context.Context) {
-	existing := c.listServices()
+	writes := c.prepareWrites()
 
-	var specs []core.RunSpec
-	for spec := range c.d.cfg.Specs() {
-		spec = c.d.cfg.RouteDefinition(spec)
-		if core.WantsService(spec) && len(translate.PortsOfService(spec)) > 0 {
-			specs = append(specs, spec)
-		}
-	}
-	plans := c.d.planServices(specs, existing)
-	c.publish(plans, existing)
-
-	writes := c.listWrites(plans, existing)
 	// The order is random, so that writes that keep failing cannot starve the others.
 	rand.Shuffle(len(writes), func(a, b int) { writes[a], writes[b] = writes[b], writes[a] })
 	c.sendWrites(ctx, writes)
+}
+
+// prepareWrites publishes the current Services, and returns the writes of a reconciliation.
+func (c *serviceController) prepareWrites() []serviceWrite {
+	existing := c.listServices()
+	plans := c.d.planServices(c.listUnsettled(existing), existing)
+	c.publish(plans, existing)
+
+	writes := c.listWrites(plans, existing)
+	c.settle(plans, existing, writes)
+	return writes
 }
 
 // sendWrites sends the writes in order and records their failures. A postponed write keeps its previous failure.
@@ -291,32 +293,39 @@ func servicePatch(want *applycorev1.ServiceApplyConfiguration, old *corev1.Servi
 	}
 }
 
-// publish updates the map that Driver.Services returns. An entry has a name only if the app's Service exists.
+// publish updates the map that Driver.Services returns.
 func (c *serviceController) publish(plans []servicePlan, existing map[string]*corev1.Service) {
-	known := make(map[core.PathID]inspect.Service, len(plans))
+	known := make(map[core.PathID]inspect.Service, len(c.settled)+len(plans))
+	for id, app := range c.settled {
+		known[id] = app.published
+	}
 	for _, p := range plans {
-		service := inspect.Service{Note: p.note}
-		for _, name := range []string{p.formerName, p.name} { // the current name overrides the former name
-			if s := existing[name]; s != nil && c.d.ownsForApp(s, p.spec.SpecID()) {
-				service.Name = name
-				service.Namespace = s.Namespace
-				service.Port = firstTCPPort(s)
-				service.ClusterIPs = slices.DeleteFunc(slices.Clone(s.Spec.ClusterIPs),
-					func(ip string) bool { return ip == corev1.ClusterIPNone })
-			}
-		}
-
-		if failure := c.failures[p.name]; failure != "" && service.Name != p.name {
-			service.Note = fmt.Sprintf("The Service %s cannot be created: %s", p.name, failure)
-		}
-		if s := existing[p.name]; s != nil && !c.d.owns(s) {
-			service.Note = fmt.Sprintf("The Service %s cannot be created, because a Service of that name exists that "+
-				"Stadion did not create.", p.name)
-		}
-
-		known[p.spec.SpecID()] = service
+		known[p.spec.SpecID()] = c.describe(p, existing)
 	}
 	c.d.knownServices.Store(&known)
+}
+
+// describe returns the published form of a plan. It has a name only if the app's Service exists.
+func (c *serviceController) describe(p servicePlan, existing map[string]*corev1.Service) inspect.Service {
+	service := inspect.Service{Note: p.note}
+	for _, name := range []string{p.formerName, p.name} { // the current name overrides the former name
+		if s := existing[name]; s != nil && c.d.ownsForApp(s, p.spec.SpecID()) {
+			service.Name = name
+			service.Namespace = s.Namespace
+			service.Port = firstTCPPort(s)
+			service.ClusterIPs = slices.DeleteFunc(slices.Clone(s.Spec.ClusterIPs),
+				func(ip string) bool { return ip == corev1.ClusterIPNone })
+		}
+	}
+
+	if failure := c.failures[p.name]; failure != "" && service.Name != p.name {
+		service.Note = fmt.Sprintf("The Service %s cannot be created: %s", p.name, failure)
+	}
+	if s := existing[p.name]; s != nil && !c.d.owns(s) {
+		service.Note = fmt.Sprintf("The Service %s cannot be created, because a Service of that name exists that "+
+			"Stadion did not create.", p.name)
+	}
+	return service
 }
 
 // Services implements inspect.Namespace.
