@@ -135,12 +135,20 @@ type Environment struct {
 	Zones map[string]bool
 	// Remarks are added to the assumptions of the assessment, for example to name a lookup that failed.
 	Remarks []string
+
+	// openNodes points to the Nodes that accept pods. The checks filter it for each definition, and copies of the nodes would cost more
+	// than all other work in a large cluster.
+	openNodes []*inspect.Agent
 }
 
 // Assess applies all checks to the definitions.
 func Assess(definitions []Definition, env Environment) *types.Assessment {
 	env.Framework = cmp.Or(env.Framework, "marathon")
-	env.Nodes = slices.DeleteFunc(slices.Clone(env.Nodes), func(n inspect.Agent) bool { return n.Closed || n.Unreachable })
+	for n := range env.Nodes {
+		if node := &env.Nodes[n]; !node.Closed && !node.Unreachable {
+			env.openNodes = append(env.openNodes, node)
+		}
+	}
 	g := newGraph(definitions, discovery.FrameworkDomain(env.Framework))
 
 	out := &types.Assessment{Assumptions: env.assumptions(), Items: []types.AssessedItem{}}

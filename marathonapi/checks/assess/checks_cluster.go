@@ -19,10 +19,10 @@ const verifyWithCluster = `"stadion assess --kubeconfig FILE" checks this agains
 // usableNodes returns the nodes that the subject may use, considering roles and taints. A node that is reserved for a
 // role is usable only if the subject accepts that role. A tainted node is usable only if the subject's group tolerates
 // the taints.
-func (in *inspection) usableNodes() []inspect.Agent {
-	accepted := core.WorkloadOf(in.spec).AcceptedRoles
-	return slices.DeleteFunc(slices.Clone(in.env.Nodes), func(node inspect.Agent) bool {
-		if len(in.policy().Untolerated(node.Taints)) > 0 {
+func (in *inspection) usableNodes() []*inspect.Agent {
+	accepted, policy := core.WorkloadOf(in.spec).AcceptedRoles, in.policy()
+	return slices.DeleteFunc(slices.Clone(in.env.openNodes), func(node *inspect.Agent) bool {
+		if len(policy.Untolerated(node.Taints)) > 0 {
 			return true
 		}
 		if node.Role == "" {
@@ -41,15 +41,19 @@ func (in *inspection) policy() *offers.Policy {
 }
 
 // matchingNodes returns the nodes that satisfy the constraints, assuming that no instance has been placed yet.
-func (in *inspection) matchingNodes(nodes []inspect.Agent, constraints ...core.Constraint) []inspect.Agent {
+func (in *inspection) matchingNodes(nodes []*inspect.Agent, constraints ...core.Constraint) []*inspect.Agent {
+	if len(constraints) == 0 {
+		return nodes
+	}
+
 	spec := core.WithWorkload(in.spec, func(w *core.Workload) { w.Constraints = constraints })
 	isAllowed := offers.Compile(&offers.Config{}, spec).ConstraintFilter()
-	return slices.DeleteFunc(slices.Clone(nodes), func(node inspect.Agent) bool { return !isAllowed(node.AgentInfo) })
+	return slices.DeleteFunc(slices.Clone(nodes), func(node *inspect.Agent) bool { return !isAllowed(node.AgentInfo) })
 }
 
 // nodeArgument returns the node name for a suggested kubectl command. Unless there is exactly one candidate, it returns
 // the placeholder NODE, which the operator must replace.
-func nodeArgument(candidates []inspect.Agent) string {
+func nodeArgument(candidates []*inspect.Agent) string {
 	if len(candidates) == 1 {
 		return candidates[0].ID
 	}
@@ -93,10 +97,14 @@ func selectsValue(c core.Constraint) bool {
 var domainLabels = map[string]string{"@zone": "topology.kubernetes.io/zone", "@region": "topology.kubernetes.io/region"}
 
 func checkConstraints(in *inspection) {
-	nodes := in.usableNodes()
 	constraints := in.spec.PlacementConstraints()
+	if len(constraints) == 0 {
+		return
+	}
+
+	nodes := in.usableNodes()
 	if len(nodes) == 0 {
-		nodes = in.env.Nodes // checkRoles reports a role without nodes, so check the constraints against all nodes.
+		nodes = in.env.openNodes // checkRoles reports a role without nodes, so check the constraints against all nodes.
 	}
 
 	for _, c := range constraints {
@@ -105,8 +113,8 @@ func checkConstraints(in *inspection) {
 		refersToAgents := selectsValue(c) || needsAttribute
 		switch {
 		case c.Field == "@engine":
-			pod := inspect.Agent{AgentInfo: &core.AgentInfo{Engine: core.ParseEngine("kubernetes")}}
-			if len(in.matchingNodes([]inspect.Agent{pod}, c)) == 0 {
+			pod := &inspect.Agent{AgentInfo: &core.AgentInfo{Engine: core.ParseEngine("kubernetes")}}
+			if len(in.matchingNodes([]*inspect.Agent{pod}, c)) == 0 {
 				in.report(attention, "constraints", fmt.Sprintf("The constraint %s excludes Kubernetes.", c.Describe()),
 					"Remove the constraint.")
 			}
@@ -142,7 +150,7 @@ func checkConstraints(in *inspection) {
 
 // reportConstraint reports a constraint that might not match any node. If a node label would satisfy the constraint,
 // the finding includes the kubectl command that adds the label.
-func reportConstraint(in *inspection, c core.Constraint, nodes []inspect.Agent, reasonFormat, hint string) {
+func reportConstraint(in *inspection, c core.Constraint, nodes []*inspect.Agent, reasonFormat, hint string) {
 	reason := fmt.Sprintf(reasonFormat, c.Describe())
 	if isHostField(c.Field) {
 		in.report(attention, "constraints", reason, "Change the constraint so that it also matches the address of a node, "+
@@ -173,15 +181,18 @@ func reportConstraint(in *inspection, c core.Constraint, nodes []inspect.Agent, 
 
 // instanceLimit returns the maximum number of instances that a constraint allows on the nodes. isLimited is false if
 // the constraint does not limit the number of instances.
-func instanceLimit(c core.Constraint, nodes []inspect.Agent) (limit int, isLimited bool) {
+func instanceLimit(c core.Constraint, nodes []*inspect.Agent) (limit int, isLimited bool) {
 	values := make(map[string]bool)
 	for _, node := range nodes {
-		value := map[string]string{
-			"hostname":  node.Host,
-			"@hostname": node.Host,
-			"@zone":     node.Zone,
-			"@region":   node.Region,
-		}[c.Field]
+		var value string
+		switch c.Field {
+		case "hostname", "@hostname":
+			value = node.Host
+		case "@zone":
+			value = node.Zone
+		case "@region":
+			value = node.Region
+		}
 		if n := slices.IndexFunc(node.Attributes, func(a core.Attribute) bool { return a.Name == c.Field }); n >= 0 {
 			value = node.Attributes[n].Value
 		}
@@ -251,7 +262,7 @@ func checkResources(in *inspection) {
 }
 
 // countFitting returns how many instances fit on the nodes if nothing else runs there, but at most limit.
-func countFitting(needs core.Resources, nodes []inspect.Agent, limit int) (count int) {
+func countFitting(needs core.Resources, nodes []*inspect.Agent, limit int) (count int) {
 	for _, node := range nodes {
 		for used := needs; count < limit; used = used.Plus(needs) {
 			field, _, _ := used.FindShortage(node.Total)
@@ -259,6 +270,9 @@ func countFitting(needs core.Resources, nodes []inspect.Agent, limit int) (count
 				break
 			}
 			count++
+		}
+		if count == limit {
+			break
 		}
 	}
 	return count
