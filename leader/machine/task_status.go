@@ -22,7 +22,7 @@ func (m *Machine) handleStatusUpdate(c *connection, u offers.StatusUpdate) {
 		defer m.call(c, offers.Acknowledge{TaskID: u.TaskID, AgentID: u.AgentID, UUID: u.UUID})
 	}
 
-	if id, ok := u.TaskID.Instance(); ok { // fast path that does not allocate
+	if id, ok := u.TaskID.Instance(); ok { // fast path for a task that is already in the state
 		if i, known := m.state.Instance(id); known {
 			if k := slices.IndexFunc(i.Tasks, func(t core.Task) bool { return t.ID == u.TaskID }); k >= 0 {
 				m.updateTask(c, i, k, u, conditionOf(u))

@@ -293,7 +293,7 @@ func (s *scope) includeCompetitors() {
 			continue
 		}
 
-		// A spec that is larger than every agent competes for nothing, but the simulation would offer it all agents.
+		// A spec that can never start takes no resources from other specs, and offering it every agent is slow.
 		if !s.mayFit(id, largest) {
 			continue
 		}

@@ -136,7 +136,7 @@ func TestEndOfDrainOmitsAppsThatFitNowhere(t *testing.T) {
 	}
 }
 
-func TestAppThatFitsNowhereIsNoCompetitor(t *testing.T) {
+func TestAppThatFitsNowhereIsNotACompetitor(t *testing.T) {
 	const now = core.Timestamp(1_700_000_000_000)
 	st := state.New()
 	for id, cpus := range map[core.PathID]core.Num{"/huge": 9, "/small": 1, "/web": 1} {

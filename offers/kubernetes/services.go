@@ -305,7 +305,7 @@ func (c *serviceController) publish(plans []servicePlan, existing map[string]*co
 	c.d.knownServices.Store(&known)
 }
 
-// describe returns the published form of a plan. It has a name only if the app's Service exists.
+// describe returns the entry of Driver.Services for a plan. The entry has a name only if the app's Service exists.
 func (c *serviceController) describe(p servicePlan, existing map[string]*corev1.Service) inspect.Service {
 	service := inspect.Service{Note: p.note}
 	for _, name := range []string{p.formerName, p.name} { // the current name overrides the former name

@@ -26,8 +26,8 @@ func (a *settledApp) isUnchanged(spec core.RunSpec, existing map[string]*corev1.
 	return a != nil && a.spec == spec && existing[a.service.Name] == a.service && existing[a.fallback] == nil
 }
 
-// listUnsettled returns the definitions whose Services must be planned, in the order of Config.Specs. It leaves all other apps with a
-// Service in c.settled, and removes their Services from existing.
+// listUnsettled returns the definitions whose Services must be planned, in the order of Config.Specs. It keeps the settled apps in
+// c.settled, and removes their Services from existing.
 func (c *serviceController) listUnsettled(existing map[string]*corev1.Service) []core.RunSpec {
 	var specs []core.RunSpec
 	settled := make(map[core.PathID]*settledApp, len(c.settled))
@@ -47,7 +47,7 @@ func (c *serviceController) listUnsettled(existing map[string]*corev1.Service) [
 		specs = append(specs, spec)
 	}
 
-	// Only planServices decides who gets a name, so it must see all rivals.
+	// planServices assigns the names, so it must receive all apps that compete for a name.
 	for id, app := range settled {
 		if isContested[app.service.Name] || isContested[app.fallback] {
 			delete(settled, id)
@@ -60,7 +60,7 @@ func (c *serviceController) listUnsettled(existing map[string]*corev1.Service) [
 	return slices.DeleteFunc(specs, func(spec core.RunSpec) bool { return settled[spec.SpecID()] != nil })
 }
 
-// settle adds the apps whose plans have needed no write to c.settled.
+// settle adds each app whose Service needs no write to c.settled.
 func (c *serviceController) settle(plans []servicePlan, existing map[string]*corev1.Service, writes []serviceWrite) {
 	isWritten := make(map[string]bool, len(writes))
 	for _, w := range writes {
