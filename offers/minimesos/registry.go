@@ -74,6 +74,9 @@ func (c *Cluster) markRegistryDirty() {
 	}
 }
 
+// registryPausePerAgent determines the minimum time between two writes of the registry.
+const registryPausePerAgent = 100 * time.Microsecond
+
 // writeRegistryOnChange writes the registry whenever it has changed, until the cluster closes.
 func (c *Cluster) writeRegistryOnChange() {
 	defer c.registryWriter.Done()
@@ -81,6 +84,12 @@ func (c *Cluster) writeRegistryOnChange() {
 		if err := c.writeRegistry(); err != nil {
 			c.log("minimesos: %v", err)
 		}
+
+		// A write blocks the master while it encodes all agents. Without a pause, each call of a burst would wait for another write.
+		c.mu.Lock()
+		pause := time.Duration(len(c.nodes)) * registryPausePerAgent
+		c.mu.Unlock()
+		time.Sleep(pause)
 	}
 }
 
