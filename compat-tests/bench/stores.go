@@ -317,7 +317,7 @@ func (b *bench) measureAgentLoss() error {
 		gone += tasks[agents[last]]
 	}
 
-	// The emulated master needs longer to remove the agents than the server needs to replace their tasks.
+	// The time that the emulated master needs to remove the agents does not count.
 	lastLoss := time.Now()
 	least := n
 	if err := w.await("the lost tasks are replaced", func() (bool, error) {
