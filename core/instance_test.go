@@ -90,6 +90,9 @@ func TestInstanceOfTask(t *testing.T) {
 		"a." + uuid + ".2":            "a.marathon-" + uuid,
 		"a.instance-b." + uuid:        "a.instance-b.marathon-" + uuid,
 		"a.1":                         "a.marathon-1",
+		"a.marathon-1._app":           "a.marathon-1",
+		"a.instance-1":                "a.marathon-instance-1",
+		".instance-1.c.1":             ".instance-1.marathon-c",
 		"a":                           "",
 		"":                            "",
 	} {

@@ -151,6 +151,10 @@ func testGuideTakeOver(c *cluster) {
 	if out := g.run("curl"); out != firstAddress+"\n[]" {
 		c.Errorf("Marathon's address returns %s", out)
 	}
+	named := harness.NewAPI(c.T, g.marathonURL).Do(http.MethodGet, "/v2/leader", nil)
+	if string(named.Body) != `{"leader":"`+leader.address+`"}` {
+		c.Errorf("/v2/leader at Marathon's address returns %s", named.Body)
+	}
 	c.expectNoRestart(leader.API, before, furnishedTasks)
 	c.expectDefinitions(leader.API, defined)
 
