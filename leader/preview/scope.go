@@ -128,27 +128,26 @@ func (s *scope) findLargestResources() map[core.Engine]core.Resources {
 
 // mayFit reports whether an instance of a spec may ever start, given the result of findLargestResources.
 func (s *scope) mayFit(id core.PathID, largest map[core.Engine]core.Resources) bool {
-	// A rollback may restore a smaller version.
-	if _, isLocked := s.view.DeploymentOf(id); isLocked || s.view.Release(id) != nil {
-		return true
-	}
-
-	isSmallEnough := func(spec core.RunSpec, isKnown bool) bool {
-		if !isKnown {
-			return true
-		}
-
+	isSmallEnough := func(spec core.RunSpec) bool {
 		// The engines round amounts to thousandths.
 		rounding := core.Resources{CPUs: 0.001, Mem: 0.001, Disk: 0.001, GPUs: 0.001}
 		total, hasAgents := largest[observed.LaunchEngine(s.view, &s.request.Config.Offers, spec)]
 		return !hasAgents || total.Plus(rounding).Covers(core.RequestedResources(spec))
 	}
 	for i := range s.view.InstancesOf(id) {
-		if i.Reservation != nil || isSmallEnough(s.view.SpecOf(i)) {
+		if spec, isKnown := s.view.SpecOf(i); !isKnown || i.Reservation != nil || isSmallEnough(spec) {
 			return true
 		}
 	}
-	return isSmallEnough(s.view.Spec(id))
+
+	// A rollback may restore a smaller version.
+	_, isLocked := s.view.DeploymentOf(id)
+	if mayRollBack := isLocked || s.view.Release(id) != nil; mayRollBack && slices.ContainsFunc(s.view.SpecVersions(id), isSmallEnough) {
+		return true
+	}
+
+	spec, exists := s.view.Spec(id)
+	return !exists || isSmallEnough(spec)
 }
 
 func specsOf(changes []core.SpecChange) (ids []core.PathID) {

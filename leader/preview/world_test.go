@@ -113,11 +113,18 @@ func TestEndOfDrainOmitsAppsThatFitNowhere(t *testing.T) {
 	addWaiting("/small", 1, nil)
 	addWaiting("/elsewhere", 8.0004, nil) // It can get the room that the moving instances no longer need.
 	addWaiting("/reserved", 9, &core.Reservation{ID: "r"})
-	addWaiting("/released", 9, nil)
+
+	// These two apps have a smaller version, which a rollback may restore. A new app has none.
+	for _, id := range []core.PathID{"/released", "/deployed"} {
+		st.PutSpec(&core.App{ID: id, Version: now - 1, Cmd: new("run"), Role: "*", CPUs: 1, Mem: 32, Instances: 1})
+		addWaiting(id, 9, nil)
+	}
+	addWaiting("/new", 9, nil)
 	st.PutRelease("/released", &core.Release{State: core.ReleaseRolling})
-	addWaiting("/deployed", 9, nil)
-	st.PutDeployment(&core.Deployment{ID: "d", Version: now, CurrentStep: 1, Specs: []core.SpecChange{{ID: "/deployed", To: now}},
-		Steps: []core.Step{{Actions: []core.Action{{Kind: core.ActionScale, Spec: "/deployed"}}}}})
+	for _, id := range []core.PathID{"/deployed", "/new"} {
+		st.PutDeployment(&core.Deployment{ID: string(id), Version: now, CurrentStep: 1, Specs: []core.SpecChange{{ID: id, To: now}},
+			Steps: []core.Step{{Actions: []core.Action{{Kind: core.ActionScale, Spec: id}}}}})
+	}
 	st.PutDrain(&core.Drain{AgentID: "drained"})
 
 	scopeWithAgentsOf := func(engine core.Engine) *scope {
