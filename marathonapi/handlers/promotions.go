@@ -53,12 +53,15 @@ func (s *Server) promoteAll(r *request) error {
 // auditPromotions adds the candidates to the audit record, because the path of the request names no deployment.
 func (r *request) auditPromotions(selections []machine.CanarySelection) {
 	record := auth.AuditRecordFrom(r.Request().Context())
+	isRecorded := map[[2]string]bool{} // by deployment and app; repetitions would multiply the work for a large deployment
 	for _, selection := range selections {
+		key := [2]string{selection.Deployment, string(selection.App)}
 		d, isListed := r.snap.ListedDeployment(selection.Deployment)
-		if !isListed {
+		if !isListed || isRecorded[key] {
 			continue
 		}
 
+		isRecorded[key] = true
 		for _, spec := range observed.Candidates(&r.snap.View, d, selection.App) {
 			record.Add(auth.Entry{ID: spec.SpecID(), Change: "promote"})
 		}
@@ -87,6 +90,12 @@ func (r *request) readPromotions() ([]machine.CanarySelection, error) {
 
 	selections := make([]machine.CanarySelection, len(in.Promotions))
 	for n, p := range in.Promotions {
+		for k, id := range p.Candidates {
+			if p.Candidates[k], err = core.ParsePath(string(id), core.Root); err != nil {
+				return nil, core.NewValidationError(fmt.Sprintf("/promotions(%d)/candidates(%d)", n, k), "must be the ID of one app or pod")
+			}
+		}
+
 		selections[n] = machine.CanarySelection{Deployment: p.Deployment, Allowed: p.Candidates}
 		if p.App == nil {
 			continue

@@ -155,11 +155,12 @@ func TestPromotionOfSeveralDeployments(t *testing.T) {
 		t.Helper()
 		r.must(status, "POST", types.PromotePath, `{"promotions":[`+strings.Join(promotions, ",")+`]}`)
 	}
-	web, pay := `{"deployment":"`+mixed+`","app":"shop/web"}`, `{"deployment":"`+own+`","candidates":["/shop/pay"]}`
+	web, pay := `{"deployment":"`+mixed+`","app":"shop/web"}`, `{"deployment":"`+own+`","candidates":["shop/pay"]}`
 	promote(422)
 	promote(422, slices.Repeat([]string{pay}, types.MaxPromotions+1)...)
 	promote(422, `{"deployment":"`+mixed+`","appId":"/shop/web"}`)
 	promote(422, `{"deployment":"`+mixed+`","app":"shop web"}`)
+	promote(422, `{"deployment":"`+own+`","candidates":["shop pay"]}`)
 	promote(409, `{"deployment":"`+mixed+`","app":""}`)
 	promote(409, `{"deployment":"`+mixed+`","candidates":["/shop/web"]}`)
 	promote(409, `{"deployment":"`+mixed+`","candidates":[]}`)
@@ -182,7 +183,8 @@ func TestPromotionIsAudited(t *testing.T) {
 	h := http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 		r.Handler().ServeHTTP(w, request.WithContext(auth.NewContext(request.Context(), testRules(t).ActorFor("admin"), &record)))
 	})
-	requestAs(h, "admin", "POST", types.PromotePath, `{"promotions":[{"deployment":"`+id+`","app":"web"}]}`)
+	promotion := `{"deployment":"` + id + `","app":"web"}`
+	requestAs(h, "admin", "POST", types.PromotePath, `{"promotions":[`+promotion+`,`+promotion+`]}`)
 
 	entries, _ := record.Collect()
 	if len(entries) != 1 || entries[0].Change != "promote" || entries[0].ID != "/web" {
