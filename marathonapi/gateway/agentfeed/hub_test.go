@@ -154,6 +154,20 @@ func TestFeedHasOnlyNamesAndAddresses(t *testing.T) {
 	}
 }
 
+func TestAgentOfNewTermGetsNoOldState(t *testing.T) {
+	l := startLeader(t)
+	old, _ := l.connect("a")
+
+	// The broadcast gets no notice of this commit, as if it slept while the leadership ended and began again.
+	l.putTask(2)
+	l.snap.Store(l.State.Snapshot(1, 2, 1))
+
+	if _, full := l.connect("b"); len(full[0].App.Tasks) != 2 {
+		t.Errorf("tasks = %+v, want the two tasks of the new term", full[0].App.Tasks)
+	}
+	l.expectClosed(old)
+}
+
 func TestChangesLeadToTheFullState(t *testing.T) {
 	l := startLeader(t)
 	old := l.putTask(2)
