@@ -113,7 +113,7 @@ func toError(err error) *Error {
 			withHint("Use the server's HTTPS port, or a URL that starts with http://.")
 	case isUnreachable(err):
 		return exitErrorf(exitNoServer, "Cannot reach the server: %w", err).
-			withHint("Start a local server: stadion dev   Use another server: stadion login URL")
+			withHint("Connect to your cluster: stadion login URL   Start a local server: stadion dev")
 	}
 	return &Error{Code: exitFailed, Err: err}
 }

@@ -292,7 +292,8 @@ func (c *serverCommand) print(out io.Writer) {
 	default:
 		fmt.Fprintln(out, "To take over, run this command on this machine. It copies Marathon's settings and credentials.")
 		c.printCommand(out, setupCommand, c.localFlags())
-		fmt.Fprintln(out, "On a machine without Marathon, use this command, with copies of the files. Only it needs the credentials below.")
+		fmt.Fprintln(out, "On a machine without Marathon, copy the files there and use the next command instead. "+
+			"Any notes about credentials apply only to that one.")
 		c.printCommand(out, setupCommand, c.remoteFlags())
 	}
 

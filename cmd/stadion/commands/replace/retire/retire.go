@@ -187,7 +187,7 @@ func (r *run) finish(ctx context.Context, steps ...step) error {
 
 	fmt.Fprint(r.Out, `
 Marathon is retired on this machine, and Stadion serves its addresses. The takeover can no longer be reverted.
-Repeat this command on each machine that still runs Marathon, and remove Marathon from your configuration management.
+If Marathon still runs on other machines, repeat this command there. Remove Marathon from your configuration management too.
 `)
 	return nil
 }
