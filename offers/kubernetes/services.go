@@ -128,10 +128,10 @@ func (c *serviceController) reconcile(ctx context.Context) {
 func (c *serviceController) prepareWrites() []serviceWrite {
 	existing := c.listServices()
 	plans := c.d.planServices(c.listUnsettled(existing), existing)
-	c.publish(plans, existing)
+	published := c.publish(plans, existing)
 
 	writes := c.listWrites(plans, existing)
-	c.settle(plans, existing, writes)
+	c.settle(plans, existing, writes, published)
 	return writes
 }
 
@@ -293,8 +293,8 @@ func servicePatch(want *applycorev1.ServiceApplyConfiguration, old *corev1.Servi
 	}
 }
 
-// publish updates the map that Driver.Services returns.
-func (c *serviceController) publish(plans []servicePlan, existing map[string]*corev1.Service) {
+// publish replaces the map that Driver.Services returns, and returns the new map.
+func (c *serviceController) publish(plans []servicePlan, existing map[string]*corev1.Service) map[core.PathID]inspect.Service {
 	known := make(map[core.PathID]inspect.Service, len(c.settled)+len(plans))
 	for id, app := range c.settled {
 		known[id] = app.published
@@ -303,6 +303,7 @@ func (c *serviceController) publish(plans []servicePlan, existing map[string]*co
 		known[p.spec.SpecID()] = c.describe(p, existing)
 	}
 	c.d.knownServices.Store(&known)
+	return known
 }
 
 // describe returns the entry of Driver.Services for a plan. The entry has a name only if the app's Service exists.

@@ -61,7 +61,9 @@ func (c *serviceController) listUnsettled(existing map[string]*corev1.Service) [
 }
 
 // settle adds each app whose Service needs no write to c.settled.
-func (c *serviceController) settle(plans []servicePlan, existing map[string]*corev1.Service, writes []serviceWrite) {
+func (c *serviceController) settle(plans []servicePlan, existing map[string]*corev1.Service, writes []serviceWrite,
+	published map[core.PathID]inspect.Service,
+) {
 	isWritten := make(map[string]bool, len(writes))
 	for _, w := range writes {
 		isWritten[w.name] = true
@@ -72,6 +74,6 @@ func (c *serviceController) settle(plans []servicePlan, existing map[string]*cor
 		if s == nil || existing[fallback] != nil || isWritten[p.name] || !c.canUpdate(s, p.spec) {
 			continue
 		}
-		c.settled[p.spec.SpecID()] = &settledApp{spec: p.spec, service: s, fallback: fallback, published: c.describe(p, existing)}
+		c.settled[p.spec.SpecID()] = &settledApp{spec: p.spec, service: s, fallback: fallback, published: published[p.spec.SpecID()]}
 	}
 }
