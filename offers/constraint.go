@@ -16,8 +16,8 @@ const (
 	fieldEngine = core.FieldEngine
 )
 
-// fieldValue returns the value of a constraint field on an agent, and whether the agent has that field.
-func fieldValue(a *core.AgentInfo, field string) (string, bool) {
+// FieldValue returns the value of a constraint field on an agent, and whether the agent has that field.
+func FieldValue(a *core.AgentInfo, field string) (string, bool) {
 	switch {
 	case a == nil:
 		return "", false
@@ -152,7 +152,7 @@ func compileBacktracking(pattern string, onTimeout bool, cost *int) func(string)
 func (c *Compiled) violatesConstraints(agent *core.AgentInfo, counts *Counts, targetInstances int) bool {
 	for i := range c.constraints {
 		k := &c.constraints[i]
-		v, ok := fieldValue(agent, k.field)
+		v, ok := FieldValue(agent, k.field)
 		if !ok {
 			// The agent lacks the field. UNLIKE accepts such an agent, unless its pattern is invalid.
 			if !k.op.matchesMissing || k.regex == nil {
@@ -200,7 +200,7 @@ func (n *Need) CountUsedValues(agent *core.AgentInfo) (used int) {
 	}
 	for i := range n.Compiled.constraints {
 		if k := &n.Compiled.constraints[i]; k.prefersUnused() {
-			if v, ok := fieldValue(agent, k.field); ok && n.Counts.tallies[i].groups[v] > 0 {
+			if v, ok := FieldValue(agent, k.field); ok && n.Counts.tallies[i].groups[v] > 0 {
 				used++
 			}
 		}

@@ -117,7 +117,7 @@ func (k *Counts) without(id core.InstanceID) *Counts {
 func (k *Counts) updateTallies(agent *core.AgentInfo, change func(*tally, string, bool)) {
 	for i := range k.compiled.constraints {
 		if c := &k.compiled.constraints[i]; c.op.needsTally {
-			v, ok := fieldValue(agent, c.field)
+			v, ok := FieldValue(agent, c.field)
 			change(&k.tallies[i], v, ok)
 		}
 	}

@@ -18,7 +18,7 @@ func newDistribution(field string, live []*core.Instance) *distribution {
 	s := &distribution{groupOf: make([]int, len(live))}
 	groupByValue := map[string]int{}
 	for n, i := range live {
-		v, ok := fieldValue(i.Agent, field)
+		v, ok := FieldValue(i.Agent, field)
 		if ok {
 			v = "=" + v // distinguishes an empty value from a missing field
 		}

@@ -93,6 +93,3 @@ func (s *Scope) AvoidsGPUs() bool {
 
 // StaysInHomeRegion reports whether the instance must avoid the agents of other regions.
 func (s *Scope) StaysInHomeRegion() bool { return !s.compiled.hasDomainConstraint }
-
-// FieldValue returns the value of a constraint field on an agent, and whether the agent has that field.
-func FieldValue(a *core.AgentInfo, field string) (string, bool) { return fieldValue(a, field) }

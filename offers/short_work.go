@@ -49,7 +49,7 @@ func (c *Compiled) IsSeparatedFrom(agent *core.AgentInfo, inst *core.Instance) b
 		return false
 	}
 
-	value, _ := fieldValue(agent, rule.agents.Name)
+	value, _ := FieldValue(agent, rule.agents.Name)
 	isDedicated := value == rule.agents.Value
 	return isDedicated != rule.isRun
 }

@@ -184,18 +184,7 @@ func reportConstraint(in *inspection, c core.Constraint, nodes []*inspect.Agent,
 func instanceLimit(c core.Constraint, nodes []*inspect.Agent) (limit int, isLimited bool) {
 	values := make(map[string]bool)
 	for _, node := range nodes {
-		var value string
-		switch c.Field {
-		case "hostname", "@hostname":
-			value = node.Host
-		case "@zone":
-			value = node.Zone
-		case "@region":
-			value = node.Region
-		}
-		if n := slices.IndexFunc(node.Attributes, func(a core.Attribute) bool { return a.Name == c.Field }); n >= 0 {
-			value = node.Attributes[n].Value
-		}
+		value, _ := offers.FieldValue(node.AgentInfo, c.Field)
 		values[value] = true
 	}
 
