@@ -180,9 +180,10 @@ func NewAppState(app *types.App, deployments []types.Deployment) *AppState {
 	isChecking := s.Definition.HasReadinessChecks && isDeploying(app, deployments)
 	s.Tasks = slices.Grow(s.Tasks, len(app.Tasks))
 	for _, task := range app.Tasks {
+		instance, _ := task.ID.Instance()
 		t := TaskState{
 			ID:         string(task.ID),
-			InstanceID: InstanceOf(task.ID),
+			InstanceID: instance,
 			AgentID:    task.SlaveID,
 			Host:       task.Host,
 			State:      core.TaskState(task.State),
@@ -261,12 +262,6 @@ func summarizeHealth(results []types.HealthResult) (health Health, wasHealthy bo
 		}
 	}
 	return health, wasHealthy
-}
-
-// InstanceOf returns the ID of a task's instance, or "" if the task ID is malformed.
-func InstanceOf(task core.TaskID) core.InstanceID {
-	id, _ := task.Instance()
-	return id
 }
 
 // ParseIPAddresses returns the valid addresses in a list.

@@ -372,7 +372,8 @@ func (w *Watcher) applyStatus(e *core.StatusUpdated) {
 		// Drain the pod instance when one of its containers is being killed or has terminated. The exception is a
 		// container that finished normally, because the other containers then keep running.
 		if e.TaskStatus == core.TaskKilling || (isGone && e.TaskStatus != core.TaskFinished) {
-			w.updateInstance(e.AppID, routing.InstanceOf(e.TaskID), func(t *routing.TaskState) { t.IsStopping = true })
+			instance, _ := e.TaskID.Instance()
+			w.updateInstance(e.AppID, instance, func(t *routing.TaskState) { t.IsStopping = true })
 		}
 	case isGone:
 		if t, found := tasks.Get(id); found {
@@ -391,10 +392,11 @@ func (w *Watcher) updateTask(tasks *routing.TaskEditor, e *core.StatusUpdated) {
 	if !found {
 		version := cmp.Or(e.Version, state.Version)
 		definition, isKnown := state.DefinitionAt(version)
+		instance, _ := e.TaskID.Instance()
 		t = routing.TaskState{
 			ID:         string(e.TaskID),
 			Version:    version,
-			InstanceID: routing.InstanceOf(e.TaskID),
+			InstanceID: instance,
 			IsReady:    isKnown && !definition.HasReadinessChecks,
 		}
 		// Stadion's verdict covers the readiness checks. IsReady then only holds back a version that may have other routes.
