@@ -13,6 +13,8 @@ import (
 const (
 	// KilledForUpgrade is the kill reason of an instance that a rolling upgrade replaces.
 	KilledForUpgrade = "Upgrading"
+	// KilledAsSurplus is the kill reason of an instance that exceeds the instance count of its app or pod.
+	KilledAsSurplus = "OverCapacity"
 	// KilledForDrain is the kill reason of an instance that leaves a drained agent.
 	KilledForDrain = "Draining"
 	// KilledForDeletion is the kill reason of an instance whose app or pod is deleted.

@@ -17,11 +17,11 @@ func (m *Machine) replaceDeletedInstance(i *core.Instance, spec core.RunSpec) {
 	m.scheduleReplacement(i)
 }
 
-// hasSurvivedDeletion reports whether an instance that replaceDeletedInstance has replaced is alive again, as after a restore of
-// Kubernetes. The deletion stored no kill reason, because another client requested it, but the next kill is Stadion's own.
-func hasSurvivedDeletion(i *core.Instance) bool {
-	wasReplaced := i.Goal == core.GoalDecommissioned && i.KillReason == ""
-	return wasReplaced && !i.Condition.IsTerminalOrUnreachable() && !i.IsBeingDeleted()
+// needsKillReason reports whether Stadion has to kill an instance that has no kill reason yet. An instance has none while another
+// client deletes it, but it may be alive again after a restore of Kubernetes.
+func needsKillReason(i *core.Instance) bool {
+	needsKill := i.Goal == core.GoalDecommissioned && !i.Condition.IsTerminalOrUnreachable() && !i.IsBeingDeleted()
+	return needsKill && i.KillReason == ""
 }
 
 // scheduleReplacement queues an instance with a new ID, because an instance has only one launch at a time. The replacement

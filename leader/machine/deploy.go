@@ -375,7 +375,7 @@ func (m *Machine) scaleCheck(id core.PathID) {
 		delete(m.specs.surplusKeptUntil, id)
 	}
 
-	hasStoppedAll := m.stopInstances(id, decision.Stop, "OverCapacity", false)
+	hasStoppedAll := m.stopInstances(id, decision.Stop, deployments.KilledAsSurplus, false)
 	if hasStoppedAll && decision.Start > 0 {
 		m.scheduleInstances(spec, decision.Start)
 	}

@@ -380,7 +380,7 @@ func (m *Machine) scaleWithoutKills(spec core.RunSpec) {
 		return i.IsLaunched()
 	})
 
-	m.stopInstances(action.Spec, waiting, "OverCapacity", false)
+	m.stopInstances(action.Spec, waiting, deployments.KilledAsSurplus, false)
 	m.scheduleInstances(spec, decision.Start)
 }
 

@@ -326,8 +326,8 @@ func (m *Machine) updateInstance(old, i *core.Instance, k int, u offers.StatusUp
 	if hasLaunchEnded(old, i) {
 		m.prepareNextLaunch(i)
 	}
-	if hasSurvivedDeletion(i) {
-		i.KillReason = "OverCapacity"
+	if needsKillReason(i) {
+		i.KillReason = deployments.KilledAsSurplus
 	}
 	spec, _ := m.specFor(i)
 	availability := m.availabilityOf(old)

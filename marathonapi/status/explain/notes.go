@@ -24,13 +24,13 @@ const (
 var killCauses = map[string]string{
 	core.KilledOverdue: "it did not start within --task_launch_timeout " +
 		"(or --task_launch_confirm_timeout, if the agent never confirmed the launch)",
-	core.KilledUnhealthy:       "its health check reached maxConsecutiveFailures",
-	core.KilledWithTarget:      "the task that it was bound to was lost",
-	deployments.KilledForRetry: "it did not become available in time, and may work on another agent",
-	"OverCapacity":             "there were more instances than desired",
-	deployments.KilledForDrain: "its agent was being drained",
-	"Replaced":                 "a task that was already running took its place",
-	"Orphaned":                 "it belonged to a definition that had been removed",
+	core.KilledUnhealthy:        "its health check reached maxConsecutiveFailures",
+	core.KilledWithTarget:       "the task that it was bound to was lost",
+	deployments.KilledForRetry:  "it did not become available in time, and may work on another agent",
+	deployments.KilledAsSurplus: "there were more instances than desired",
+	deployments.KilledForDrain:  "its agent was being drained",
+	"Replaced":                  "a task that was already running took its place",
+	"Orphaned":                  "it belonged to a definition that had been removed",
 }
 
 // addNotes reports the server's own holds and recent kills, and the orphaned volumes. Unlike the wait reason, all notes

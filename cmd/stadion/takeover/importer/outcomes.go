@@ -12,9 +12,6 @@ import (
 	"stadion/deployments"
 )
 
-// reasonOverCapacity is the kill reason of an instance that exceeds the instance count of its spec.
-const reasonOverCapacity = "OverCapacity"
-
 // setGoals decides which instances of a spec should run. The goals must be inferred because Marathon's API does not
 // report them.
 func (b *builder) setGoals(spec core.RunSpec) {
@@ -67,10 +64,10 @@ func (b *builder) stopSurplus(spec core.RunSpec, launched []*core.Instance, n in
 			}
 		case i.Reservation != nil:
 			i.Goal = core.GoalStopped
-			i.KillReason = reasonOverCapacity
+			i.KillReason = deployments.KilledAsSurplus
 		default:
 			i.Goal = core.GoalDecommissioned
-			i.KillReason = reasonOverCapacity
+			i.KillReason = deployments.KilledAsSurplus
 		}
 		b.state.PutInstance(i)
 	}
