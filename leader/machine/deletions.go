@@ -17,8 +17,8 @@ func (m *Machine) replaceDeletedInstance(i *core.Instance, spec core.RunSpec) {
 	m.scheduleReplacement(i)
 }
 
-// needsKillReason reports whether Stadion has to kill an instance that has no kill reason yet. An instance has none while another
-// client deletes it, but it may be alive again after a restore of Kubernetes.
+// needsKillReason reports whether Stadion has to kill an instance that has no kill reason yet. A deletion by another client stores
+// none. If a restore of Kubernetes revives that instance, the next kill is Stadion's own.
 func needsKillReason(i *core.Instance) bool {
 	needsKill := i.Goal == core.GoalDecommissioned && !i.Condition.IsTerminalOrUnreachable() && !i.IsBeingDeleted()
 	return needsKill && i.KillReason == ""

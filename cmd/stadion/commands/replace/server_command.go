@@ -292,8 +292,8 @@ func (c *serverCommand) print(out io.Writer) {
 	default:
 		fmt.Fprintln(out, "To take over, run this command on this machine. It copies Marathon's settings and credentials.")
 		c.printCommand(out, setupCommand, c.localFlags())
-		fmt.Fprintln(out, "On a machine without Marathon, copy the files there and use the next command instead. "+
-			"Any notes about credentials apply only to that one.")
+		fmt.Fprintln(out, "On a machine without Marathon, use the next command instead. "+
+			"Copy the files that it names, and add any credentials that the notes below mention.")
 		c.printCommand(out, setupCommand, c.remoteFlags())
 	}
 
