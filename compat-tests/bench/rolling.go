@@ -14,7 +14,7 @@ const (
 
 // timeRestarts repeatedly restarts an app, with at most a tenth of its instances down and no extra instances. It returns
 // the elapsed seconds and the server's CPU seconds for each round.
-func (b *bench) timeRestarts(agents, instances, backoffSeconds int) (took, cpu []float64, err error) {
+func timeRestarts(agents, instances, backoffSeconds, rounds int) (took, cpu []float64, err error) {
 	w, err := newCluster(agents)
 	if err != nil {
 		return nil, nil, err
@@ -29,7 +29,7 @@ func (b *bench) timeRestarts(agents, instances, backoffSeconds int) (took, cpu [
 	if err := w.await("the first version runs", w.isIdle); err != nil {
 		return nil, nil, err
 	}
-	for range max(b.rounds/2, 1) {
+	for range rounds {
 		spent, began := w.server.cpu(), time.Now()
 		if _, err := w.do(http.MethodPost, "/v2/apps/big/restart", nil); err != nil {
 			return nil, nil, err
@@ -47,7 +47,7 @@ func (b *bench) timeRestarts(agents, instances, backoffSeconds int) (took, cpu [
 // backoffSeconds to 0, because the first wave of an app without checks is otherwise observed for that long.
 func (b *bench) measureWaves() error {
 	const agents, instances = 100, 1000
-	took, _, err := b.timeRestarts(agents, instances, 0)
+	took, _, err := timeRestarts(agents, instances, 0, b.rounds)
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (b *bench) measureWaves() error {
 // measureRollingRestart measures the duration of a rolling restart. A wave is a tenth of the instances. It needs one offer round,
 // and the next wave can start once it is running.
 func (b *bench) measureRollingRestart() error {
-	took, cpu, err := b.timeRestarts(b.agents, b.replaced, 1)
+	took, cpu, err := timeRestarts(b.agents, b.replaced, 1, max(b.rounds/2, 1))
 	if err != nil {
 		return err
 	}
