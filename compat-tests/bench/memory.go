@@ -15,11 +15,17 @@ const memoryAgents = 500
 
 var heapPattern = regexp.MustCompile(`# HeapAlloc = (\d+)`)
 
+// collectGarbage runs a garbage collection in the server, and waits for its end.
+func (w *cluster) collectGarbage() error {
+	_, err := w.do(http.MethodGet, "/debug/pprof/heap?gc=1", nil)
+	return err
+}
+
 // liveHeap returns the server's reachable heap in KiB. Unlike the resident memory, it does not depend on when the runtime last
 // collected garbage or returned memory.
 func (w *cluster) liveHeap() (float64, error) {
 	// Pooled buffers survive the first collection.
-	if _, err := w.do(http.MethodGet, "/debug/pprof/heap?gc=1", nil); err != nil {
+	if err := w.collectGarbage(); err != nil {
 		return 0, err
 	}
 	profile, err := w.do(http.MethodGet, "/debug/pprof/heap?gc=1&debug=1", nil)

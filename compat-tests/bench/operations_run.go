@@ -24,7 +24,7 @@ import (
 
 const (
 	rowWaitTimeout = 30 * time.Second
-	// minRequestRounds keeps a cold cache and a garbage collection out of the median of a request.
+	// minRequestRounds keeps a cold cache out of the median of a request.
 	minRequestRounds = 5
 	// changeDelay gives the server time to finish the change that precedes a read.
 	changeDelay = 5 * time.Millisecond
@@ -118,8 +118,14 @@ func (o *office) runSection(s *section, rounds int, sheet *timesheet) {
 		for _, version := range versions {
 			for _, r := range s.sequence(rounds) {
 				v := variant{r, e.name, version}
+
+				var collectErr error
+				if isFirstRound := sheet.samples[v] == nil; isFirstRound && s.needsCollection(r) {
+					collectErr = o.collectGarbage()
+				}
+
 				result, err := o.measure(v, e, s.has(optionReads))
-				sheet.add(v, result, err)
+				sheet.add(v, result, errors.Join(collectErr, err))
 			}
 
 			// The other versions would probably repeat the failure.
@@ -128,6 +134,13 @@ func (o *office) runSection(s *section, rounds int, sheet *timesheet) {
 			}
 		}
 	}
+}
+
+// needsCollection reports whether the server must collect its garbage before a row. The garbage of earlier rows can start a collection
+// that costs more than the row itself. A median hides that, unless there is only one round or the collection outlasts all rounds.
+// Collecting before every row would add minutes to the run.
+func (s *section) needsCollection(r *row) bool {
+	return r.isTimed() && (s.has(optionOnce) || r.label == labelPolledList)
 }
 
 // sequence returns the rows in the order in which they run.
