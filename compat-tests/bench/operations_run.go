@@ -120,7 +120,7 @@ func (o *office) runSection(s *section, rounds int, sheet *timesheet) {
 				v := variant{r, e.name, version}
 
 				var collectErr error
-				if isFirstRound := sheet.samples[v] == nil; isFirstRound && s.needsCollection(r) {
+				if s.needsCollection(r, len(sheet.samples[v])) {
 					collectErr = o.collectGarbage()
 				}
 
@@ -136,11 +136,16 @@ func (o *office) runSection(s *section, rounds int, sheet *timesheet) {
 	}
 }
 
-// needsCollection reports whether the server must collect its garbage before a row. The garbage of earlier rows can start a collection
-// that costs more than the row itself. A median hides that, unless there is only one round or the collection outlasts all rounds.
-// Collecting before every row would add minutes to the run.
-func (s *section) needsCollection(r *row) bool {
-	return r.isTimed() && (s.has(optionOnce) || r.label == labelPolledList)
+// needsCollection reports whether the server must collect its garbage before a round of a row. The garbage of earlier rows can start a
+// collection that costs more than the row itself. The median usually hides that, and collecting before every row would add minutes.
+func (s *section) needsCollection(r *row, round int) bool {
+	// One collection can outlast all rounds of a short read.
+	if s.has(optionReads) {
+		return r.label == labelPolledList && round == 0
+	}
+
+	// A large write allocates enough to finish the cycle that earlier rows began, and can do so in most rounds.
+	return r.kind == kindAll || r.kind == kindOne && s.has(optionOnce)
 }
 
 // sequence returns the rows in the order in which they run.
