@@ -144,7 +144,7 @@ func (s *section) needsCollection(r *row, round int) bool {
 		return r.label == labelPolledList && round == 0
 	}
 
-	// A large write allocates enough to finish the cycle that earlier rows began, and can do so in most rounds.
+	// A large write allocates much memory, so it may trigger that collection in most of its rounds. A single round has no median.
 	return r.kind == kindAll || r.kind == kindOne && s.has(optionOnce)
 }
 
