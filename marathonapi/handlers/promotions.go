@@ -53,17 +53,18 @@ func (s *Server) promoteAll(r *request) error {
 // auditPromotions adds the candidates to the audit record, because the path of the request names no deployment.
 func (r *request) auditPromotions(selections []machine.CanarySelection) {
 	record := auth.AuditRecordFrom(r.Request().Context())
-	isRecorded := map[[2]string]bool{} // by deployment and app; repetitions would multiply the work for a large deployment
+	isRecorded := map[core.PathID]bool{} // selections may overlap
 	for _, selection := range selections {
-		key := [2]string{selection.Deployment, string(selection.App)}
 		d, isListed := r.snap.ListedDeployment(selection.Deployment)
-		if !isListed || isRecorded[key] {
+		if !isListed {
 			continue
 		}
 
-		isRecorded[key] = true
 		for _, spec := range observed.Candidates(&r.snap.View, d, selection.App) {
-			record.Add(auth.Entry{ID: spec.SpecID(), Change: "promote"})
+			if id := spec.SpecID(); !isRecorded[id] {
+				isRecorded[id] = true
+				record.Add(auth.Entry{ID: id, Change: "promote"})
+			}
 		}
 	}
 }

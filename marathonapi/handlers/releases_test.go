@@ -174,21 +174,32 @@ func TestPromotionOfSeveralDeployments(t *testing.T) {
 }
 
 func TestPromotionIsAudited(t *testing.T) {
-	r := uiRig(t)
-	const apps = `[{"id":"/pay","cmd":"%s","labels":{"STADION_CANARY":"1"}},{"id":"/web","cmd":"%[1]s","labels":{"STADION_CANARY":"1"}}]`
-	r.must(200, "PUT", "/v2/apps", fmt.Sprintf(apps, "old"))
-	id := gjson.Get(r.must(200, "PUT", "/v2/apps?force=true", fmt.Sprintf(apps, "new")).body, "deploymentId").Str
+	const (
+		apps     = `[{"id":"/pay","cmd":"%s","labels":{"STADION_CANARY":"1"}},{"id":"/web","cmd":"%[1]s","labels":{"STADION_CANARY":"1"}}]`
+		web, all = `{"deployment":"ID","app":"web"}`, `{"deployment":"ID"}`
+	)
+	for promotions, want := range map[string][]string{
+		web + "," + web: {"promote /web"},
+		web + "," + all: {"promote /web", "promote /pay"},
+	} {
+		r := uiRig(t)
+		r.must(200, "PUT", "/v2/apps", fmt.Sprintf(apps, "old"))
+		id := gjson.Get(r.must(200, "PUT", "/v2/apps?force=true", fmt.Sprintf(apps, "new")).body, "deploymentId").Str
 
-	var record auth.AuditRecord
-	h := http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
-		r.Handler().ServeHTTP(w, request.WithContext(auth.NewContext(request.Context(), testRules(t).ActorFor("admin"), &record)))
-	})
-	promotion := `{"deployment":"` + id + `","app":"web"}`
-	requestAs(h, "admin", "POST", types.PromotePath, `{"promotions":[`+promotion+`,`+promotion+`]}`)
+		var record auth.AuditRecord
+		h := http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+			r.Handler().ServeHTTP(w, request.WithContext(auth.NewContext(request.Context(), testRules(t).ActorFor("admin"), &record)))
+		})
+		requestAs(h, "admin", "POST", types.PromotePath, `{"promotions":[`+strings.ReplaceAll(promotions, "ID", id)+`]}`)
 
-	entries, _ := record.Collect()
-	if len(entries) != 1 || entries[0].Change != "promote" || entries[0].ID != "/web" {
-		t.Errorf("audit entries = %+v, want only the promotion of /web", entries)
+		var got []string
+		entries, _ := record.Collect()
+		for _, e := range entries {
+			got = append(got, e.Change+" "+string(e.ID))
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: audit entries = %q, want %q", promotions, got, want)
+		}
 	}
 }
 
