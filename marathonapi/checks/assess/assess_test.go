@@ -292,8 +292,10 @@ func node(name, role string, cpus float64, attributes ...core.Attribute) inspect
 func TestChecksAgainstNodes(t *testing.T) {
 	cordoned := node("cordoned", "", 64, core.Attribute{Name: "rack", Value: "c"})
 	cordoned.Closed = true
+	shadowed := core.Attribute{Name: "hostname", Value: "same"} // Constraints use the built-in field of this name.
 	env := Environment{HasNodes: true, Nodes: []inspect.Agent{cordoned, node("edge", "public", 32),
-		node("a", "", 2, core.Attribute{Name: "rack", Value: "a"}), node("b", "", 8, core.Attribute{Name: "disk", Value: "ssd"})}}
+		node("a", "", 2, shadowed, core.Attribute{Name: "rack", Value: "a"}),
+		node("b", "", 8, shadowed, core.Attribute{Name: "disk", Value: "ssd"})}}
 	for _, c := range []struct{ fields, want, wantCommands string }{
 		{`"constraints": [["rack", "IS", "a"]]`, "", ""},
 		{`"constraints": [["rack", "CLUSTER", "c"]]`, "constraint!", "kubectl label node NODE rack=c"},
