@@ -17,8 +17,9 @@ const (
 	maxCompetitorInstances = 100 // larger apps and pods are omitted
 )
 
-// scope selects the apps and pods (specs) that the simulation copies, because copying the whole cluster would be too slow. It starts
-// with the specs that the command acts on, and adds every spec that is related to them by a deployment, a dependency or a binding.
+// scope selects the apps and pods (specs) that the simulation copies. Copying the whole cluster would be too slow.
+//
+// It starts with the specs that the command acts on. It then follows their deployments, dependencies and bindings.
 type scope struct {
 	view      *state.View
 	request   *Request
@@ -61,8 +62,7 @@ func (s *scope) findNamed() (ids []core.PathID) {
 
 	switch c := s.request.Command.(type) {
 	case machine.UpdateTree:
-		// A request can contain definitions that it does not change. Such a spec matters only while it is still being deployed
-		// or waits for an agent, because the changed specs may have to wait for it.
+		// A request can repeat unchanged definitions. The changed specs may have to wait for those that have not finished starting.
 		repeated := slices.Clone(c.Change.Unchanged)
 		for _, spec := range c.Change.Put {
 			repeated = append(repeated, spec.SpecID())
@@ -217,7 +217,7 @@ func (s *scope) target(id core.PathID) (core.RunSpec, bool) {
 	return s.view.Spec(id)
 }
 
-// findRelated returns the specs whose instances can start or stop because of a spec, and those that have such an effect on it.
+// findRelated returns the specs that can affect the instances of a spec, or that it can affect.
 func (s *scope) findRelated(id core.PathID) []core.PathID {
 	ids := slices.Clone(s.followers[id])
 
@@ -271,9 +271,9 @@ func targetTask(i *core.Instance) (core.TaskIDParts, bool) {
 	return name, err == nil
 }
 
-// includeCompetitors selects up to maxCompetitors small specs whose waiting instances have declined offers. It adds none to a scope
-// that is already half full, because competitors must not turn a simulation into an estimate.
+// includeCompetitors selects up to maxCompetitors small specs whose waiting instances have declined offers.
 func (s *scope) includeCompetitors() {
+	// A scope that is too large gets only an estimate. Competitors are not worth that loss.
 	if s.view.WaitingCount() == 0 || len(s.isIncluded) > maxSpecs/2 || s.instances > maxInstances/2 {
 		return
 	}
