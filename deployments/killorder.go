@@ -15,6 +15,8 @@ const (
 	KilledForUpgrade = "Upgrading"
 	// KilledAsSurplus is the kill reason of an instance that exceeds the instance count of its app or pod.
 	KilledAsSurplus = "OverCapacity"
+	// KilledAsOrphan is the kill reason of an instance whose app or pod does not exist.
+	KilledAsOrphan = "Orphaned"
 	// KilledForDrain is the kill reason of an instance that leaves a drained agent.
 	KilledForDrain = "Draining"
 	// KilledForDeletion is the kill reason of an instance whose app or pod is deleted.

@@ -271,6 +271,6 @@ func (m *Machine) stopOrphans(id core.PathID) {
 			m.markDirty(id)
 			return
 		}
-		m.retire(i, core.NoDestroyRequest, "Orphaned")
+		m.retire(i, core.NoDestroyRequest, deployments.KilledAsOrphan)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/deployments"
 	"stadion/offers"
 )
 
@@ -203,7 +204,7 @@ func (vm *volumeManager) asOrphan(i *core.Instance) *core.Instance {
 
 	orphan := withReservation(i, r)
 	orphan.Goal = core.GoalStopped
-	orphan.KillReason = "Orphaned"
+	orphan.KillReason = deployments.KilledAsOrphan
 	return orphan
 }
 
@@ -214,7 +215,7 @@ func (vm *volumeManager) inheritReservations(spec core.RunSpec) {
 	for _, i := range slices.Collect(vm.state.InstancesOf(spec.SpecID())) {
 		keepsReservation := i.Reservation != nil && i.Goal != core.GoalDecommissioned && !i.IsOrphaned()
 		if keepsReservation && !offers.FitsOrphan(spec, vm.asOrphan(i)) {
-			vm.machine.retire(i, core.NoDestroyRequest, "Orphaned")
+			vm.machine.retire(i, core.NoDestroyRequest, deployments.KilledAsOrphan)
 		}
 	}
 }

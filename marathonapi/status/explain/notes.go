@@ -29,8 +29,7 @@ var killCauses = map[string]string{
 	deployments.KilledForRetry:  "it did not become available in time, and may work on another agent",
 	deployments.KilledAsSurplus: "there were more instances than desired",
 	deployments.KilledForDrain:  "its agent was being drained",
-	"Replaced":                  "a task that was already running took its place",
-	"Orphaned":                  "it belonged to a definition that had been removed",
+	deployments.KilledAsOrphan:  "it belonged to a definition that had been removed",
 }
 
 // addNotes reports the server's own holds and recent kills, and the orphaned volumes. Unlike the wait reason, all notes
