@@ -15,7 +15,7 @@ const (
 	KilledForUpgrade = "Upgrading"
 	// KilledAsSurplus is the kill reason of an instance that exceeds the instance count of its app or pod.
 	KilledAsSurplus = "OverCapacity"
-	// KilledAsOrphan is the kill reason of an instance whose app or pod does not exist.
+	// KilledAsOrphan is the kill reason of an instance that no longer belongs to an app or pod, or whose volumes are orphaned.
 	KilledAsOrphan = "Orphaned"
 	// KilledForDrain is the kill reason of an instance that leaves a drained agent.
 	KilledForDrain = "Draining"

@@ -62,7 +62,8 @@ func (s *scope) findNamed() (ids []core.PathID) {
 
 	switch c := s.request.Command.(type) {
 	case machine.UpdateTree:
-		// A request can repeat unchanged definitions. The changed specs may have to wait for those that have not finished starting.
+		// A request can repeat unchanged definitions. Such a spec can delay the changed ones while it is being deployed or waits
+		// for an agent.
 		repeated := slices.Clone(c.Change.Unchanged)
 		for _, spec := range c.Change.Put {
 			repeated = append(repeated, spec.SpecID())
@@ -217,7 +218,7 @@ func (s *scope) target(id core.PathID) (core.RunSpec, bool) {
 	return s.view.Spec(id)
 }
 
-// findRelated returns the specs that can affect the instances of a spec, or that it can affect.
+// findRelated returns the specs that a spec affects or is affected by.
 func (s *scope) findRelated(id core.PathID) []core.PathID {
 	ids := slices.Clone(s.followers[id])
 
@@ -273,7 +274,7 @@ func targetTask(i *core.Instance) (core.TaskIDParts, bool) {
 
 // includeCompetitors selects up to maxCompetitors small specs whose waiting instances have declined offers.
 func (s *scope) includeCompetitors() {
-	// A scope that is too large gets only an estimate. Competitors are not worth that loss.
+	// Competitors could make a half-full scope too large to simulate, and the preview would then be only an estimate.
 	if s.view.WaitingCount() == 0 || len(s.isIncluded) > maxSpecs/2 || s.instances > maxInstances/2 {
 		return
 	}

@@ -292,7 +292,7 @@ func node(name, role string, cpus float64, attributes ...core.Attribute) inspect
 func TestChecksAgainstNodes(t *testing.T) {
 	cordoned := node("cordoned", "", 64, core.Attribute{Name: "rack", Value: "c"})
 	cordoned.Closed = true
-	shadowed := core.Attribute{Name: "hostname", Value: "same"} // Constraints use the built-in field of this name.
+	shadowed := core.Attribute{Name: "hostname", Value: "same"} // Constraints use the built-in hostname and ignore this attribute.
 	env := Environment{HasNodes: true, Nodes: []inspect.Agent{cordoned, node("edge", "public", 32),
 		node("a", "", 2, shadowed, core.Attribute{Name: "rack", Value: "a"}),
 		node("b", "", 8, shadowed, core.Attribute{Name: "disk", Value: "ssd"})}}
