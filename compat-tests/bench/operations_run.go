@@ -26,6 +26,8 @@ const (
 	rowWaitTimeout = 30 * time.Second
 	// minRequestRounds keeps a cold cache out of the median of a request.
 	minRequestRounds = 5
+	// costlyRound is the server's CPU time above which a round may include a garbage collection that changes a result.
+	costlyRound = 50 * time.Millisecond
 	// changeDelay gives the server time to finish the change that precedes a read.
 	changeDelay = 5 * time.Millisecond
 	// writeInterval is the pause between the writes of another client. A row that finishes sooner cannot delay a write by more.
@@ -120,7 +122,7 @@ func (o *office) runSection(s *section, rounds int, sheet *timesheet) {
 				v := variant{r, e.name, version}
 
 				var collectErr error
-				if s.needsCollection(r, len(sheet.samples[v])) {
+				if s.needsCollection(r, sheet.samples[v]) {
 					collectErr = o.collectGarbage()
 				}
 
@@ -136,16 +138,16 @@ func (o *office) runSection(s *section, rounds int, sheet *timesheet) {
 	}
 }
 
-// needsCollection reports whether the server must collect its garbage before a round of a row. The garbage of earlier rows can start a
-// collection that costs more than the row itself. The median usually hides that, and collecting before every row would add minutes.
-func (s *section) needsCollection(r *row, round int) bool {
-	// One collection can outlast all rounds of a short read.
-	if s.has(optionReads) {
-		return r.label == labelPolledList && round == 0
+// needsCollection reports whether the server must collect its garbage before the next round of a row. The garbage of earlier rows can
+// start a collection that costs more than the row itself. Collecting before every round would add too much time.
+func (s *section) needsCollection(r *row, earlier []sample) bool {
+	// A costly round may have met a collection, or may cause one. The later rounds must be clean, so that the median is.
+	if len(earlier) > 0 {
+		return earlier[len(earlier)-1].server > costlyRound
 	}
 
-	// A large write allocates much memory, so it may trigger that collection in most of its rounds. A single round has no median.
-	return r.kind == kindAll || r.kind == kindOne && s.has(optionOnce)
+	// A single round has no median. Polled lists are compared with each other, so even a small part of a collection would show.
+	return r.isTimed() && s.has(optionOnce) || r.label == labelPolledList
 }
 
 // sequence returns the rows in the order in which they run.
