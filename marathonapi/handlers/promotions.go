@@ -53,13 +53,18 @@ func (s *Server) promoteAll(r *request) error {
 // auditPromotions adds the candidates to the audit record, because the path of the request names no deployment.
 func (r *request) auditPromotions(selections []machine.CanarySelection) {
 	record := auth.AuditRecordFrom(r.Request().Context())
-	isRecorded := map[core.PathID]bool{} // selections may overlap
+	isScanned := map[[2]string]bool{}
+	isRecorded := map[core.PathID]bool{}
 	for _, selection := range selections {
+		// The caller is not authorized yet, so repetitions must not multiply the work for a large deployment.
+		key := [2]string{selection.Deployment, string(selection.App)}
 		d, isListed := r.snap.ListedDeployment(selection.Deployment)
-		if !isListed {
+		if !isListed || isScanned[key] {
 			continue
 		}
+		isScanned[key] = true
 
+		// Different selections can overlap, such as a deployment and one of its apps.
 		for _, spec := range observed.Candidates(&r.snap.View, d, selection.App) {
 			if id := spec.SpecID(); !isRecorded[id] {
 				isRecorded[id] = true
