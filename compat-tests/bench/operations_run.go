@@ -141,7 +141,7 @@ func (o *office) runSection(s *section, rounds int, sheet *timesheet) {
 // needsCollection reports whether the server must collect its garbage before the next round of a row. The garbage of earlier rows can
 // start a collection that costs more than the row itself. Collecting before every round would add too much time.
 func (s *section) needsCollection(r *row, earlier []sample) bool {
-	// A costly round may have met a collection, or may cause one. The later rounds must be clean, so that the median is.
+	// A costly round may have included a collection, or may trigger one. Collecting now keeps that cost out of the later rounds.
 	if len(earlier) > 0 {
 		return earlier[len(earlier)-1].server > costlyRound
 	}
