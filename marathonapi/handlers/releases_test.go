@@ -3,12 +3,15 @@ package handlers
 import (
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/labstack/echo/v4"
 	"github.com/tidwall/gjson"
 
+	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/types"
 )
@@ -200,6 +203,22 @@ func TestPromotionIsAudited(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Errorf("%s: audit entries = %q, want %q", promotions, got, want)
 		}
+	}
+}
+
+// The audit precedes the authorization, so any caller could cause this work.
+func TestAuditScansRepeatedPromotionOnce(t *testing.T) {
+	r := uiRig(t)
+	const app = `{"cmd":"%s","labels":{"STADION_CANARY":"1"}}`
+	r.must(201, "PUT", "/v2/apps/web", fmt.Sprintf(app, "old"))
+	id := gjson.Get(r.must(200, "PUT", "/v2/apps/web?force=true", fmt.Sprintf(app, "new")).body, "deploymentId").Str
+
+	promotion := &request{Context: echo.New().NewContext(httptest.NewRequest("POST", types.PromotePath, nil), nil), snap: r.loop.Snapshot()}
+	selections := slices.Repeat([]machine.CanarySelection{{Deployment: id}}, types.MaxPromotions)
+
+	// Each scan allocates its list of candidates.
+	if n := testing.AllocsPerRun(10, func() { promotion.auditPromotions(selections) }); n > types.MaxPromotions/2 {
+		t.Errorf("%d equal selections took %.0f allocations, want only those of one scan", len(selections), n)
 	}
 }
 
