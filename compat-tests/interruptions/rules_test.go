@@ -133,10 +133,19 @@ func (tr *trial) checkOrder() {
 	}
 }
 
+// isRivalBlocked reports whether a running deployment has made a command of the second pipeline fail.
+func (tr *trial) isRivalBlocked(cmd *command) bool {
+	// During an older term, the pipeline runs the older build. Version 0.1.0 exits with 1 if a rename blocks a change.
+	if tr.point.hasOlderTerm && cmd.code == exitFailed {
+		return strings.Contains(cmd.output.String(), "The change would interrupt a release that replaces apps with new ones.")
+	}
+	return cmd.code == exitConflict
+}
+
 func (tr *trial) checkPipeline() {
 	for _, cmd := range tr.rivalCommands {
 		// A running deployment may block the second pipeline. The rule of atomicity then applies to its members.
-		if cmd.code != 0 && cmd.code != exitConflict {
+		if cmd.code != 0 && !tr.isRivalBlocked(cmd) {
 			tr.report(rulePipeline, "the second pipeline failed with exit code %d", cmd.code)
 		}
 	}
