@@ -12,6 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/leader/machine"
+	"stadion/leader/observed"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/types"
 )
@@ -206,14 +207,19 @@ func TestPromotionIsAudited(t *testing.T) {
 	}
 }
 
-// The audit precedes the authorization, so any caller could cause this work.
+// The audit precedes the authorization, so an unauthorized caller could trigger these scans.
 func TestAuditScansRepeatedPromotionOnce(t *testing.T) {
 	r := uiRig(t)
 	const app = `{"cmd":"%s","labels":{"STADION_CANARY":"1"}}`
 	r.must(201, "PUT", "/v2/apps/web", fmt.Sprintf(app, "old"))
 	id := gjson.Get(r.must(200, "PUT", "/v2/apps/web?force=true", fmt.Sprintf(app, "new")).body, "deploymentId").Str
 
-	promotion := &request{Context: echo.New().NewContext(httptest.NewRequest("POST", types.PromotePath, nil), nil), snap: r.loop.Snapshot()}
+	snap := r.loop.Snapshot()
+	if d, isListed := snap.ListedDeployment(id); !isListed || len(observed.Candidates(&snap.View, d, "")) == 0 {
+		t.Fatal("the deployment has no candidate to scan")
+	}
+
+	promotion := &request{Context: echo.New().NewContext(httptest.NewRequest("POST", types.PromotePath, nil), nil), snap: snap}
 	selections := slices.Repeat([]machine.CanarySelection{{Deployment: id}}, types.MaxPromotions)
 
 	// Each scan allocates its list of candidates.
